@@ -3,7 +3,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help demo test test-all test-real test-deploy s3-conformance quick check fix audit bench bench-chain soak vectors fuzz dist tools test-tools deploy-tools peers
+.PHONY: help demo test test-all test-real test-deploy s3-conformance quick check fix audit bench bench-chain soak vectors fuzz dist tools test-tools sdk-tools deploy-tools peers codecs
 
 # TLS seeds its random numbers from the operating system. The library's default, CPU jitter, costs every process 70 ms.
 export AWS_LC_SYS_NO_JITTER_ENTROPY := 1
@@ -54,10 +54,13 @@ test: tools check ## Run lints, unit tests, a short simulation and the main clus
 	$(RUN) test
 
 test-all: test-tools test ## Run `make test`, then the tests that need external programs or root
-	$(TOOLS)/s3/bin/ruff check --no-cache tests/s3
+	$(TOOLS)/s3/bin/ruff check --no-cache tests/s3 tests/sdk client/python
+	cd client/python && $(TOOLS)/python/bin/mypy --cache-dir $(TOOLS)/mypy src
+	client/js/node_modules/.bin/tsc --noEmit -p client/js
+	client/js/node_modules/.bin/eslint -c client/js/eslint.config.js client/js tests/sdk tests/browser/*.mjs
 	$(RUN) test-all
 
-test-real: tools ## Upload, download and verify your own files: make test-real DATA=directory
+test-real: tools $(if $(INVOICES),sdk-tools) ## Upload, download and verify your own files: make test-real DATA=directory
 	@test -n "$(DATA)" || { echo "DATA is not set; usage: make test-real DATA=directory" >&2; exit 2; }
 	$(CARGO) build $(PROFILE) $(ALL)
 	WMALL_BIN=$(BIN) WMALL_DATA=$(abspath $(DATA)) \
@@ -93,6 +96,9 @@ fix: ## Apply automatic lint and formatting fixes
 	$(CARGO) clippy $(PROFILE) --workspace --all-targets --fix --allow-dirty
 	$(CARGO) fmt --all
 
+codecs: ## Generate the codecs of the Python and TypeScript SDKs from the Rust types
+	WMALL_REWRITE=1 $(CARGO) test $(PROFILE) --workspace --test codecs
+
 audit: ## Check the licences, sources and bans of all dependencies
 	@command -v cargo-deny >/dev/null || test -x $(TOOLS)/bin/cargo-deny \
 	  || python3 -m pip install -q --no-deps --only-binary :all: --require-hashes --target $(TOOLS) -r tests/tools.txt \
@@ -107,7 +113,7 @@ bench: tools $(PEERS) ## Run benchmarks and their baselines; results are in docs
 	  $(CARGO) run --release -p wmall-benches $(if $(filter peers batches gateway ranges state,$(BENCH)),--features peers) -- $(BENCH)
 
 bench-chain: ## Run all ledger and archive benchmarks at all sizes (about 40 minutes, 11 GiB of memory)
-	for name in ledger transfers points opaque state archive recovery snapshots; do $(MAKE) bench BENCH=$$name; done
+	for name in ledger transfers points equity explorer opaque state archive recovery snapshots; do $(MAKE) bench BENCH=$$name; done
 	for name in state snapshots; do WMALL_LEAVES=10000000 $(MAKE) bench BENCH=$$name; done
 	WMALL_VALIDATORS=7 WMALL_TRANSACTIONS=20000 $(MAKE) bench BENCH=ledger
 	WMALL_VALIDATORS=21 WMALL_TRANSACTIONS=4000 $(MAKE) bench BENCH=ledger
@@ -160,9 +166,15 @@ tools: # Install the build tools
 	@command -v $(CARGO) >/dev/null || { echo "cargo is missing; see rust-toolchain.toml" >&2; exit 1; }
 	@grep -qw avx2 /proc/cpuinfo || echo "note: this CPU lacks AVX2, so Reed-Solomon coding will be slow" >&2
 
-test-tools: tools # Install the additional tools for `test-all` and `soak`
+sdk-tools: # Install what builds and checks the Python and TypeScript SDKs
+	@$(NEED); need node nodejs; need npm npm
+	@cmp -s tests/sdk/requirements.txt $(TOOLS)/python/requirements.txt || { python3 -m venv $(TOOLS)/python \
+	  && $(TOOLS)/python/bin/pip install -q -r tests/sdk/requirements.txt && cp tests/sdk/requirements.txt $(TOOLS)/python/; }
+	@cd client/js && { test node_modules -nt package-lock.json || npm ci --silent --no-audit --no-fund; }
+
+test-tools: tools sdk-tools # Install the additional tools for `test-all` and `soak`
 	@$(NEED); need promtool prometheus; need amtool prometheus-alertmanager; \
-	need systemd-analyze systemd; need chromium chromium; need node nodejs; need npm npm; need curl curl; need openssl openssl; \
+	need systemd-analyze systemd; need chromium chromium; need curl curl; need openssl openssl; \
 	need rclone rclone; need restic restic; need aria2c aria2; \
 	if [ "$$(id -u)" = 0 ]; then need mount mount; need mkfs.ext4 e2fsprogs; need ip iproute2; need faketime faketime; fi
 	@cmp -s tests/s3/requirements.txt $(TOOLS)/s3/requirements.txt || { python3 -m venv $(TOOLS)/s3 \

@@ -61,7 +61,7 @@ in_lanes() { xargs -r -d '\n' -n 1 -P "$1" bash -c 'run "$1"' run; }
 
 binaries >"$logs/binaries"
 # The longest jobs start first, so that the workers finish at about the same time.
-list_jobs | awk -F '\t' -v pattern="$pattern" '$1 ~ pattern { print ($1 ~ /^(monitoring|readme|archive|crash|upgrade|capacity|wmall_chain$)/ ? 0 : 1) "\t" $0 }' \
+list_jobs | awk -F '\t' -v pattern="$pattern" '$1 ~ pattern { print ($1 ~ /^(monitoring|readme|archive|crash|upgrade|capacity|chain::sdk|chain::explorer|wmall_chain$)/ ? 0 : 1) "\t" $0 }' \
   | sort -s -k1,1n | cut -f2- >"$logs/jobs"
 test -s "$logs/jobs" || { echo "no test of the tier $tier matches '$pattern'" >&2; exit 2; }
 

@@ -11,6 +11,9 @@ mod batches;
 mod child;
 mod consensus;
 mod disk;
+mod equity;
+mod execution;
+mod explorer;
 mod files;
 mod flood;
 mod large;
@@ -80,6 +83,9 @@ impl Selection {
                 // Match the validators that `wmall chain init` creates.
                 options.settings.index_blocks = 0;
             }
+            Some("explorer") => {
+                (options.validators, options.explorer, options.settings.segment_blocks) = (4, true, 0);
+            }
             Some("archive") => {
                 options.validators = 4;
                 (options.settings.segment_blocks, options.settings.snapshot_blocks) = (50, 50);
@@ -116,6 +122,9 @@ fn main() -> Result<()> {
     }
     if which.wants("consensus") {
         consensus::run(&mut report)?;
+    }
+    if which.wants("equity") {
+        equity::run(&mut report)?;
     }
     let needs_peers = ["peers", "batches", "gateway", "ranges"].iter().any(|name| which.is(name));
     anyhow::ensure!(
@@ -155,6 +164,7 @@ fn main() -> Result<()> {
     if ![
         "planner",
         "consensus",
+        "equity",
         "state",
         "scale",
         "files",
@@ -308,6 +318,9 @@ fn measure_long(
     }
     if which.is("transfers") {
         runtime.block_on(transfers::run((devnet, which.cluster()), (folder, binary), report))?;
+    }
+    if which.is("explorer") {
+        runtime.block_on(explorer::run(devnet, report))?;
     }
     if which.is("opaque") {
         opaque::run(devnet, report)?;

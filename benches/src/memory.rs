@@ -40,7 +40,7 @@ pub(crate) fn of_nodes(devnet: &Devnet) -> Result<(u64, u64)> {
         match node.entry.kind {
             NodeKind::MetadataNode { .. } => metadata = bytes.max(metadata),
             NodeKind::DataNode { .. } => data = bytes.max(data),
-            NodeKind::Validator { .. } | NodeKind::Gateway => {}
+            NodeKind::Validator { .. } | NodeKind::Gateway | NodeKind::Explorer => {}
         }
     }
     Ok((metadata, data))

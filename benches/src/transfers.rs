@@ -10,7 +10,7 @@ use wmall_chain_api::KeyFile;
 use wmall_chain_runtime::assets::{Act, MAX_OUTPUTS};
 use wmall_client::{ChainClient, ClientConfig};
 use wmall_devnet::{Devnet, UpOptions};
-use wmall_ledger::AssetId;
+use wmall_ledger::{AccountId, AssetId};
 
 use crate::ledger::{ACCOUNTS, chain_of, load_from, signed};
 use crate::report::Report;
@@ -20,8 +20,8 @@ const ASSET: AssetId = AssetId(0);
 /// Approximate size of a transfer in bytes.
 const BYTES: usize = 256;
 
-/// Funds new accounts, lets them pay each other, and returns the transfers per second.
-async fn rate(devnet: &Devnet, count: usize) -> Result<f64> {
+/// Funds new accounts, lets them pay each other, and returns the transfers per second. `shop` gets every tenth payment.
+pub(crate) async fn rate(devnet: &Devnet, count: usize, shop: Option<AccountId>) -> Result<f64> {
     let config = ClientConfig::load(&devnet.layout().client())?;
     let config = config.chain.context("the client configuration has no chain")?;
     let (client, chain) = (ChainClient::new(&config, Duration::from_secs(60))?, chain_of(devnet)?);
@@ -35,8 +35,9 @@ async fn rate(devnet: &Devnet, count: usize) -> Result<f64> {
     }
     let transfer = |key: &KeyFile, nonce: u64| {
         let [low, high, ..] = key.public();
-        let payee = &keys[(usize::from(u16::from_le_bytes([low, high])) + nonce as usize) % ACCOUNTS];
-        signed(&chain, key, nonce, Act::Transfer { asset: ASSET, outputs: vec![(payee.account(), 1)] }.body())
+        let at = usize::from(u16::from_le_bytes([low, high])) + nonce as usize;
+        let payee = shop.filter(|_| at.is_multiple_of(10)).unwrap_or_else(|| keys[at % ACCOUNTS].account());
+        signed(&chain, key, nonce, Act::Transfer { asset: ASSET, outputs: vec![(payee, 1)] }.body())
     };
     Ok(load_from(devnet, &chain, (&keys, count, BYTES), transfer).await?.rate)
 }
@@ -44,7 +45,7 @@ async fn rate(devnet: &Devnet, count: usize) -> Result<f64> {
 async fn compare([old, new]: [&Devnet; 2], report: &mut Report) -> Result<()> {
     let (count, mut pairs) = (env_or("WMALL_TRANSACTIONS", 60_000) as usize, Vec::new());
     for _ in 0..RUNS {
-        pairs.push([rate(old, count).await?, rate(new, count).await?]);
+        pairs.push([rate(old, count, None).await?, rate(new, count, None).await?]);
     }
     let [old, new] = [0, 1].map(|side| median(pairs.iter().map(|pair| pair[side]).collect()));
     let ratio = median(pairs.iter().map(|[old, new]| new / old).collect());

@@ -31,6 +31,8 @@ mod workers;
 mod tests;
 
 pub use config::{AccessConfig, Config, FollowersConfig, MovedValidator, RawConfig, RpcConfig};
+#[cfg(feature = "testing")]
+pub use consensus::equivocation::begin_equivocating;
 pub use error::RunError;
 #[cfg(feature = "testing")]
 pub use fault_point::abort_at;

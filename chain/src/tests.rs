@@ -39,7 +39,7 @@ mod payments;
 mod sdk;
 mod snapshots;
 
-const LONG: Duration = Duration::from_secs(60);
+pub(crate) const LONG: Duration = Duration::from_secs(60);
 
 pub(crate) struct Running {
     shutdown: Shutdown,

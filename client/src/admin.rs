@@ -74,6 +74,18 @@ impl Client {
         }
     }
 
+    /// Returns what each disk holds according to the metadata, and the results of its challenges.
+    ///
+    /// # Errors
+    ///
+    /// Only the [common errors](Client#errors). Metadata nodes of release 0.1.0 reject the request.
+    pub async fn holdings(&self) -> Result<wmall_proto::holdings::Holdings, ClientError> {
+        match self.inner.read(Query::Holdings).await? {
+            QueryReply::Holdings(holdings) => Ok(holdings),
+            _ => Err(unexpected().into()),
+        }
+    }
+
     /// Returns the job with this number.
     ///
     /// # Errors

@@ -57,9 +57,9 @@ mod verify;
 
 pub use chain::{
     Acknowledged, Audited, CHAIN_CHECKS, CHAIN_PROMISES, ChainAccess, ChainClient, ChainConfig, ChainError,
-    ChainPromise, Executed, Following, IngestedFile, RecordError, Recording, SendError, StatementProof,
-    TransactionStatus, chain_health, finding_codes, halt_of, harm_of_deletion, harm_of_membership,
-    harm_of_stop,
+    ChainPromise, Claim, Executed, Following, IngestedFile, Proven, RecordError, Recording, SendError,
+    StatementProof, TransactionStatus, chain_health, finding_codes, halt_of, harm_of_deletion,
+    harm_of_membership, harm_of_stop, verify_proof_file,
 };
 pub use config::ClientConfig;
 #[allow(deprecated)]

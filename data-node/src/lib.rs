@@ -40,6 +40,7 @@ pub use check::{check, is_format_1};
 pub use config::{COMPARE_MS, Config, DiskConfig, RawConfig, SCRUB_PASS_MS};
 #[cfg(feature = "testing")]
 pub use disk::scan_any_segment;
+pub use disk::{FormatError, Superblock};
 pub use init::{InitError, init, replace};
 #[cfg(feature = "testing")]
 pub use injected::{InjectedFaults, inject};

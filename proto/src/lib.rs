@@ -25,6 +25,7 @@ pub mod feed;
 pub mod file;
 pub mod grade;
 pub mod health;
+pub mod holdings;
 pub mod identity;
 pub mod ids;
 pub mod job;

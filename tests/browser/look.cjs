@@ -40,7 +40,7 @@ async function visit(context, first, look) {
     seen.add(kind);
     expect((await page.goto(address)).ok(), `${address} does not load`);
     await look(page, address);
-    open.push(...await page.$$eval("main a[href], nav a[href]", (links) => links.map((link) => link.href)));
+    open.push(...await page.$$eval("main a[href]:not([href*='/download?']), nav a[href]", (links) => links.map((link) => link.href)));
   }
   expect(seen.size >= 5, `links lead to no more than ${[...seen]}`);
   await page.close();

@@ -263,7 +263,8 @@ async fn a_cancelled_call_does_not_use_up_the_timeout_of_the_next() {
     let config =
         ClientConfig { timeout_ms: 3000, ..ClientConfig::load(Path::new(&cluster.config())).unwrap() };
     let client = Client::connect(&config).await.unwrap();
-    assert!(futures_util::FutureExt::now_or_never(client.buckets()).is_none());
+    // The response can arrive within the first poll if this thread is preempted.
+    assert!((0..100).any(|_| futures_util::FutureExt::now_or_never(client.buckets()).is_none()));
     tokio::time::sleep(Duration::from_millis(config.timeout_ms)).await;
     assert_eq!(client.buckets().await.unwrap(), []);
 }

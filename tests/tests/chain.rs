@@ -3,6 +3,12 @@
 
 #[path = "chain/assets.rs"]
 mod assets;
+#[path = "chain/association.rs"]
+mod association;
+#[path = "chain/equity.rs"]
+mod equity;
+#[path = "chain/explorer.rs"]
+mod explorer;
 #[path = "chain/full_disk.rs"]
 mod full_disk;
 #[path = "chain/load.rs"]
@@ -13,6 +19,8 @@ mod payments;
 mod points;
 #[path = "chain/protocol.rs"]
 mod protocol;
+#[path = "chain/sdk.rs"]
+mod sdk;
 #[path = "chain/till.rs"]
 mod till;
 

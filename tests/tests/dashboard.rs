@@ -82,7 +82,10 @@ fn every_member_shows_what_the_commands_say_to_those_who_may_see_it() {
     let seats = reader.page("/");
     assert!(seats.contains("id=\"validators\"") && seats.matches("4 of 4").count() == 4, "{seats}");
     let block = reader.page(&format!("/blocks/{height}"));
-    assert!(block.contains("validators have signed") && block.matches("<td><code>").count() == 1, "{block}");
+    assert!(
+        block.contains("validators have signed") && block.matches(">succeeded</td>").count() == 1,
+        "{block}"
+    );
     assert_eq!(reader.get("/blocks/999999").0, 404);
     cluster.devnet("kill", "validator-4", &[]);
     wait_until("the page has the chain's findings", LONG, || reader.page("/").contains("CHAIN_AT_RISK"));
@@ -90,6 +93,16 @@ fn every_member_shows_what_the_commands_say_to_those_who_may_see_it() {
     assert_eq!(reader.get("/nodes/data-9").0, 404);
     let bucket = reader.page("/buckets/b");
     assert!(bucket.contains("one &#38; two") && bucket.contains(&format!("/files/{cid}")), "{bucket}");
+    assert!(
+        bucket.contains("Signed in as admin on") && reader.page("/buckets/b?prefix=one+%26").contains(&cid)
+    );
+    assert!(!reader.page("/buckets/b?prefix=two").contains(&cid));
+    cluster.put(&cluster.write("note", b"a note"), &["b/notes/\"n\" & m"]);
+    wait_until("this member has the note", LONG, || reader.page("/buckets/b").contains("notes/"));
+    let download = "/buckets/b/download?name=notes%2F%22n%22%20%26%20m";
+    assert!(
+        reader.page("/buckets/b").contains(download) && reader.page(download).ends_with("\r\n\r\na note")
+    );
     let page = reader.page(&format!("/files/{cid}"));
     assert!(page.contains("5 chunks of 64.0 KiB") && page.matches("<circle").count() == 9, "{page}");
     assert_eq!(page.matches(", data-").count(), 10, "three holders of each chunk: {page}");
@@ -99,8 +112,10 @@ fn every_member_shows_what_the_commands_say_to_those_who_may_see_it() {
     let asked = wmall(&["--config", &config, "-o", "json", "dashboard"]);
     let link: Value = serde_json::from_slice(&asked.stdout).unwrap();
     let eve = Reader::sign_in(link[0].as_str().unwrap());
-    assert!(eve.page("/").contains("viewer eve"));
+    assert!(eve.page("/").contains("eve (viewer)"));
     assert_eq!((eve.get("/buckets").0, eve.get(&format!("/files/{cid}")).0), (403, 403));
+
+    assert_eq!(eve.get(download).0, 403);
 
     // With TLS, a browser may present the viewer's certificate instead of using a sign-in link.
     let mut url = String::new();
@@ -120,7 +135,7 @@ fn every_member_shows_what_the_commands_say_to_those_who_may_see_it() {
     };
     let [certificate, key] = ["cert.pem", "key.pem"].map(|file| identity.join(file).display().to_string());
     let as_eve = || browse(&["--cert", &certificate, "--key", &key]);
-    wait_until("her certificate is enough", LONG, || as_eve().contains("viewer eve"));
+    wait_until("her certificate is enough", LONG, || as_eve().contains("eve (viewer)"));
     assert!(browse(&[]).contains("Sign in"));
     cluster.run(&["node", "revoke", "eve"]);
     wait_until("her session ends with her certificate", LONG, || eve.get("/").0 == 401);

@@ -68,11 +68,13 @@ impl KeyFile {
         write_new(path, &text, 0o600)
     }
 
-    pub(crate) fn of_seed(seed: [u8; 32]) -> Self {
+    /// Returns the key with these 32 secret bytes.
+    pub fn of_seed(seed: [u8; 32]) -> Self {
         Self(SigningKey::from(seed))
     }
 
-    pub(crate) fn seed(&self) -> [u8; 32] {
+    /// Returns the 32 secret bytes.
+    pub fn seed(&self) -> [u8; 32] {
         self.0.into()
     }
 

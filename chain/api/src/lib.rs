@@ -5,6 +5,8 @@
 
 #![warn(missing_docs)]
 
+mod activity;
+mod amount;
 mod conditions;
 mod decoded;
 mod encoded;
@@ -19,6 +21,8 @@ mod token;
 mod units;
 mod views;
 
+pub use activity::{ActivityEntry, ActivityFilter, ActivityView, ChangeView, Direction, Feed};
+pub use amount::{parse_amount, show_amount};
 pub use conditions::{ArchiveView, DiskView, RejoinView};
 pub use decoded::{DecodedEvent, DecodedReceipt, DecodedTransaction, DecodedView};
 pub use encoded::{Bytes, Hex};
@@ -34,7 +38,7 @@ pub use openrpc::openrpc;
 pub use rpc::ChainApiServer;
 pub use rpc::{ApiCode, ChainApiClient};
 pub use sealed_key::SealError;
-pub use token::Token;
+pub use token::{Token, TokenRole};
 pub use views::{
     AccountView, BlockView, EntryView, EstimateView, FeeView, HistoryView, HoldingView, LookupView,
     ModuleParameterView, ParametersView, PlaceView, ProgressView, ProofView, ProtocolView, RefusalCode,

@@ -5,6 +5,7 @@ use schemars::generate::SchemaSettings;
 use schemars::{JsonSchema, SchemaGenerator};
 use serde_json::{Value, json};
 
+use crate::activity::{ActivityFilter, ActivityView, Feed};
 use crate::decoded::DecodedView;
 use crate::encoded::{Bytes, Hex};
 use crate::rpc::ApiCode::{self, Denied, NotFound, OutOfBounds, Pending, Timeout, Unavailable};
@@ -29,7 +30,7 @@ fn error(code: ApiCode) -> Value {
         OutOfBounds => "the request exceeds a limit, or has an invalid argument",
         Timeout => "the transaction did not reach the stage in time; data.state has its state",
         Unavailable => "the validator cannot serve the request now; retry, or use another validator",
-        Denied => "the call requires an operator token",
+        Denied => "the token's role may not make this call",
         Pending => "the transaction has not been executed yet",
     };
     json!({ "code": code as i32, "message": message })
@@ -179,6 +180,12 @@ fn add_history_methods(all: &mut Document) {
                    validator with a transaction index.";
     all.method::<HistoryView>("history", &[&of, &from, &limit], &[], summary);
     all.subscription::<EntryView>(("History", "newEntry"), &[&of, &from], "Streams a history without gaps.");
+    let of = all.parameter::<Feed>("of", json!({ "supply": 0 }));
+    let filter = all.parameter::<ActivityFilter>("filter", json!({ "direction": "in" }));
+    let summary = "Returns up to 100 final entries of a feed, newest first, with running balances. Requires a validator \
+                   with a transaction index.";
+    all.method::<ActivityView>("activity", &[&of, &filter, &limit], &[], summary);
+    all.method::<Bytes>("genesis", &[], &[], "Returns the encoded genesis, whose hash is the chain id.");
 }
 
 /// Returns the OpenRPC document. Its extension `x-modules` describes each module's actions, events and queries, the

@@ -4,6 +4,7 @@ use jsonrpsee::core::RpcResult;
 use jsonrpsee::proc_macros::rpc;
 use jsonrpsee::types::{ErrorCode, ErrorObjectOwned};
 
+use crate::activity::{ActivityFilter, ActivityView, Feed};
 use crate::decoded::DecodedView;
 use crate::encoded::{Bytes, Hex};
 use crate::views::{
@@ -24,7 +25,7 @@ pub enum ApiCode {
     Timeout = 3,
     /// The validator cannot serve the request, for example because its state has diverged or it has no index.
     Unavailable = 4,
-    /// The call requires an operator token.
+    /// The call requires an operator token, or the token's role may not see the result.
     Denied = 5,
     /// The validator holds the transaction, but has not executed it yet.
     Pending = 6,
@@ -159,6 +160,19 @@ pub trait ChainApi {
     /// Requires a validator with a transaction index.
     #[method(name = "history")]
     async fn history(&self, of: Subject, from: PlaceView, limit: u32) -> RpcResult<HistoryView>;
+
+    /// Returns up to `limit` (at most 100) final entries of a feed, newest first, with running balances. Requires a
+    /// validator with a transaction index.
+    #[method(name = "activity")]
+    async fn activity(&self, of: Feed, filter: ActivityFilter, limit: u32) -> RpcResult<ActivityView> {
+        Err(unsupported((of, filter, limit)))
+    }
+
+    /// Returns the encoded `wmall_ledger::Genesis`, whose hash is the chain id.
+    #[method(name = "genesis")]
+    async fn genesis(&self) -> RpcResult<Bytes> {
+        Err(unsupported(()))
+    }
 
     /// Returns this validator's settings, metrics and recent log lines. The caller must be on the validator's
     /// machine or have an operator token.

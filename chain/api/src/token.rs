@@ -12,9 +12,56 @@ use crate::encoded::Hex;
 use crate::files::{FileError, at, malformed, read};
 use crate::key_file::random_bytes;
 
+use wmall_ledger::AccountId;
+
 /// A secret access token. It is shown once, on creation; the validator stores only its hash.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Token([u8; 32]);
+
+/// What a token may see. docs/guides/explorer.md has the table of roles.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum TokenRole {
+    /// Blocks, assets, rates and coverage.
+    Visitor,
+    /// Also this account.
+    Holder(AccountId),
+    /// Also the merchants that have this account on their staff.
+    Staff(AccountId),
+    /// Everything on the ledger.
+    Auditor,
+    /// Also the validator's settings, metrics and log.
+    Operator,
+}
+
+impl TokenRole {
+    /// Returns the token file's line for a token. A restricted role stands before the hash, so that a release without
+    /// roles rejects the token instead of letting it see everything.
+    fn line(self, name: &str, hash: &str) -> String {
+        match self {
+            Self::Visitor => format!("{name} visitor {hash}"),
+            Self::Holder(account) => format!("{name} holder:{} {hash}", account.address()),
+            Self::Staff(account) => format!("{name} staff:{} {hash}", account.address()),
+            Self::Auditor => format!("{name} {hash}"),
+            Self::Operator => format!("{name} {hash} operator"),
+        }
+    }
+
+    /// Returns the name and role in a line of the token file, if the line is valid and has this token hash.
+    pub fn in_line<'a>(line: &'a str, hash: &str) -> Option<(&'a str, Self)> {
+        // Token hashes are not secret, so the comparison need not take constant time.
+        match Vec::from_iter(line.split_whitespace())[..] {
+            [name, found, "operator", ..] if found == hash => Some((name, Self::Operator)),
+            [name, found, ..] if found == hash => Some((name, Self::Auditor)),
+            [name, role, found, ..] if found == hash => match role.split_once(':') {
+                Some(("holder", account)) => Some((name, Self::Holder(account.parse().ok()?))),
+                Some(("staff", account)) => Some((name, Self::Staff(account.parse().ok()?))),
+                _ => (role == "visitor").then_some((name, Self::Visitor)),
+            },
+            _ => None,
+        }
+    }
+}
 
 impl Token {
     /// Returns the token's hash in hexadecimal: BLAKE3 `derive_key` with the context `wmall 2026 token v1`.
@@ -26,6 +73,11 @@ impl Token {
     /// `name` identifies the token's owner. An operator token can also read the validator's settings and log,
     /// and change settings.
     pub fn add_to(path: &Path, name: &str, is_operator: bool) -> Result<Self, FileError> {
+        Self::add_with_role(path, name, if is_operator { TokenRole::Operator } else { TokenRole::Auditor })
+    }
+
+    /// Like [`Self::add_to`], for any role.
+    pub fn add_with_role(path: &Path, name: &str, role: TokenRole) -> Result<Self, FileError> {
         let is_good = !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_graphic());
 
         if !is_good {
@@ -47,9 +99,9 @@ impl Token {
             ));
         }
         let token = Self(random_bytes().map_err(at(path))?);
-        let right = if is_operator { " operator" } else { "" };
+
         let start = if known.is_empty() || known.ends_with('\n') { "" } else { "\n" };
-        let line = format!("{start}{name} {}{right}\n", token.hash());
+        let line = format!("{start}{}\n", role.line(name, &token.hash()));
         // Only appending, in the file's own encoding, leaves the other tokens intact after a crash.
         let mut add = || {
             let bytes: Vec<u8> = match std::fs::read(path)?.as_slice() {

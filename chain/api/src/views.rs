@@ -241,6 +241,12 @@ pub struct StatusView {
     /// The names of up to ten merchants that have not covered the shortfall of their deposit in time.
     #[serde(default)]
     pub overdue_merchants: Vec<String>,
+    /// The validators that have equivocated, but keep their seats because no candidate can replace them yet.
+    #[serde(default)]
+    pub seated_offenders: Vec<Hex>,
+    /// Whether the last storage rewards were not paid, because too few attestors reported.
+    #[serde(default)]
+    pub storage_unattested: bool,
 }
 
 /// The ledger's protocol version, and the newest that a validator supports.
@@ -312,9 +318,11 @@ impl StatusView {
     }
 
     /// Returns whether the validator lacks the chain's current state, so that clients should prefer another
-    /// one. `locating` does not count, because every validator checks its position from time to time.
+    /// one. `locating` does not count, because every validator checks its position from time to time. A follower
+    /// that reaches no validator counts, as it may have lost its seat.
     pub fn is_behind(&self) -> bool {
         matches!(&*self.state, "" | "negotiating" | "updating" | "diverged" | "forked")
+            || self.seat.is_none() && self.connected == 0
     }
 }
 

@@ -12,7 +12,7 @@ use wmall_rbft::{ChainId, Digest, Epoch, Sequence, SetChange, Time};
 use crate::account::{Account, Holding};
 use crate::block::{Block, Event, Header, Outcome, Receipt, ReceiptRoots, Skipped};
 use crate::codec::{decode, length};
-use crate::context::{Authority, BLOCK_WORK, Call, Context, signed_for};
+use crate::context::{Authority, BLOCK_WORK, Call, Context, GOV_MODULE, signed_for};
 use crate::due::{self, DUE_AT_ONCE};
 use crate::events::LedgerEvent;
 use crate::fault::Fault;
@@ -20,15 +20,16 @@ use crate::fees::FeeRule;
 use crate::genesis::council;
 use crate::history::Frontier;
 use crate::ids::{AccountId, TransactionId};
-use crate::keys;
+use crate::keys::{self, Key};
 use crate::money::{self, MoneyError, fee_pot};
 use crate::parameters::Parameters;
 use crate::protocol::{self, PERMITS, Rules};
 use crate::runtime::Runtime;
 use crate::seats::Seats;
 use crate::state::{Overlay, State, StateError, Writes, hash_writes};
-use crate::supply;
+use crate::table::Table;
 use crate::transaction::{Body, MAX_VALID_MS, Transaction, Unsigned};
+use crate::{accrual, supply};
 
 /// Result code: the fee, including the state keys that the body adds, exceeds `max_fee` or the balance that
 /// the body leaves the payer.
@@ -36,7 +37,16 @@ pub const FEE_TOO_LOW: u16 = 1;
 
 /// Number of free system transactions per day for each validator and for the council.
 pub const FREE_ACTS: u32 = 64;
+
+/// Number of further free transactions per day in the module `gov`. It covers the most frequent roll calls, so that they
+/// leave room for votes, and cannot use up [`FREE_ACTS`].
+pub const FREE_GOV_ACTS: u32 = 9000;
+/// Largest payload that counts towards [`FREE_GOV_ACTS`]. An answer that names every candidate fits.
+const MAX_GOV_BYTES: usize = 4096;
 const DAY_MS: u64 = 86_400_000;
+
+/// The day of each account's last free transaction in the module `gov`, and its count on that day.
+const GOV_ACTS: Table<AccountId, (u64, u32)> = Table::new(0, "free-gov-acts");
 
 /// The result of executing a block.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -196,6 +206,12 @@ impl Execution<'_> {
             return Ok(None);
         }
         let (asset, pot) = (self.rules.fees.asset, fee_pot());
+        accrual::before_move(
+            state,
+            (self.rules.protocol, self.block.time),
+            (Some(&from), Some(&pot)),
+            (asset, units),
+        );
         money::take(state, (&from, &pot), (asset, units), Some(id))
             .inspect_err(|error| self.reason = Some(format!("cannot pay the fee: {error}")))?;
         if self.rules.protocol < 2 {
@@ -228,7 +244,7 @@ impl Execution<'_> {
             None => return Err(Skipped::NotAllowed),
         }
         sender.advance(unsigned.lane);
-        let free_act = if runtime.is_duty(unsigned) { free_act(state, &unsigned.sender, now) } else { None };
+        let free_act = free_act((runtime, self.rules.protocol), state, unsigned, now);
         // Free system transactions always fit, so that full blocks cannot keep the council out.
         if self.work >= BLOCK_WORK && free_act.is_none() {
             return Err(Skipped::BlockFull);
@@ -239,8 +255,8 @@ impl Execution<'_> {
         // The nonce and the free-transaction count are consumed whether or not the body succeeds.
         let use_up = |state: &mut Overlay<'_>| {
             state.write(keys::account(&unsigned.sender), &sender);
-            if let Some(count) = free_act {
-                state.write(keys::free_acts(&unsigned.sender), &count);
+            if let Some((key, count)) = free_act {
+                state.write(key, &count);
             }
         };
         let bytes = length(transaction);
@@ -310,7 +326,7 @@ pub fn would_skip(
     // An account's first transaction adds its leaf to the state, whatever the body does.
     let is_new = unsigned.nonce == 0 && state.read::<Account>(&keys::account(&unsigned.sender)).is_none();
     let fee = rule.fee(length(transaction), is_new.into());
-    let is_free = || runtime.is_duty(unsigned) && free_act(&state, &unsigned.sender, now).is_some();
+    let is_free = || free_act((runtime, rules.protocol), &state, unsigned, now).is_some();
     let has = || state.read::<Holding>(&keys::holding(&payer, rule.asset)).map_or(0, |held| held.balance);
     let found = if !signed {
         Some(Skipped::NotAllowed)
@@ -393,14 +409,25 @@ pub(crate) fn enter_epoch(state: &mut Overlay<'_>, epoch: Epoch) {
     }
 }
 
-/// Returns the current day and the sender's count of free transactions on it, including this one. Returns
-/// `None` if the sender is neither a validator nor the council, or has used up the day's allowance.
-fn free_act(state: &Overlay<'_>, sender: &AccountId, now: Time) -> Option<(u64, u32)> {
+/// Returns the key of the sender's count of free transactions, and its value after this one: the day and the count.
+/// Returns `None` unless this is a system transaction of a validator or the council, within the day's allowance.
+fn free_act(
+    (runtime, protocol): (&dyn Runtime, u16),
+    state: &Overlay<'_>,
+    unsigned: &Unsigned,
+    now: Time,
+) -> Option<(Key, (u64, u32))> {
+    let Unsigned { sender, body, .. } = unsigned;
+    (runtime.is_duty(unsigned) && runtime.since(body.module) <= protocol).then_some(())?;
     if *sender != council() {
         Seats::of(state).key_of(sender)?;
     }
+    let (key, allowance) = match body.module {
+        GOV_MODULE if body.payload.len() <= MAX_GOV_BYTES => (GOV_ACTS.key(sender), FREE_GOV_ACTS),
+        _ => (keys::free_acts(sender), FREE_ACTS),
+    };
     let today = now.0 / DAY_MS;
-    let before: Option<(u64, u32)> = state.read(&keys::free_acts(sender));
+    let before: Option<(u64, u32)> = state.read(&key);
     let before = before.filter(|(day, _)| *day == today).map_or(0, |(_, count)| count);
-    (before < FREE_ACTS).then(|| (today, before.saturating_add(1)))
+    (before < allowance).then(|| (key, (today, before.saturating_add(1))))
 }

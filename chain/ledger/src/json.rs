@@ -91,6 +91,10 @@ mod functions {
         pub fn serialize<S: Serializer>(bytes: &[u8], to: S) -> Result<S::Ok, S::Error> {
             to.serialize_str(&BASE64.encode(bytes))
         }
+
+        pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<u8>, D::Error> {
+            BASE64.decode(String::deserialize(from)?.as_bytes()).map_err(D::Error::custom)
+        }
     }
 
     impl DecimalPairs {
@@ -135,5 +139,11 @@ impl<'de> Deserialize<'de> for AccountId {
 impl Serialize for TransactionId {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         Hexadecimal::serialize(&self.0, to)
+    }
+}
+
+impl<'de> Deserialize<'de> for TransactionId {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        Hexadecimal::deserialize(from).map(Self)
     }
 }

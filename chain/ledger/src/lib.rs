@@ -23,6 +23,7 @@
 )]
 
 mod account;
+mod accrual;
 mod address;
 mod archive_rule;
 mod asset;
@@ -61,6 +62,7 @@ mod transaction;
 mod trie;
 
 pub use account::{Account, BadKeys, Holding, MAX_KEYS, MAX_LANES};
+pub use accrual::{SHARES, STREAM, Share, Stream};
 pub use address::{BadAddress, parse_key, show_key};
 pub use archive_rule::ArchiveRule;
 pub use asset::{ASSET_TERMS, Asset, AssetTerms, FROZEN, MAX_NAME, SYMBOLS, is_symbol};
@@ -70,7 +72,9 @@ pub use codec::{Malformed, decode, encode};
 pub use context::{BLOCK_WORK, Context, TRANSACTION_WORK};
 pub use due::DUE_AT_ONCE;
 pub use events::{HoldState, LedgerEvent};
-pub use execute::{Executed, FEE_TOO_LOW, FREE_ACTS, Simulated, estimate, execute, simulate, would_skip};
+pub use execute::{
+    Executed, FEE_TOO_LOW, FREE_ACTS, FREE_GOV_ACTS, Simulated, estimate, execute, simulate, would_skip,
+};
 pub use fault::Fault;
 pub use fees::FeeRule;
 pub use genesis::{BadGenesis, Council, FirstAsset, FirstValidator, Genesis, Predecessor, council};
@@ -89,7 +93,7 @@ pub use protocol::{ModuleParameter, NEWEST_PROTOCOL, PERMITS, RESTRICTED};
 pub use range::KeyRange;
 pub use reader::{InEpoch, Reader};
 pub use runtime::Runtime;
-pub use seats::{NextSeats, REMEMBERED, Seats, SeatsError};
+pub use seats::{NextSeats, REMEMBERED, Seats, SeatsError, is_address};
 pub use state::{Overlay, State, StateError, WithWrites, Writes, hash_idle_writes};
 pub use subtrees::{SubtreeId, Subtrees, TreeBuilder, frontier_at, grow, prove_block};
 pub use table::{Position, Table, TableKey};

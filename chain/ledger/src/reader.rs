@@ -6,6 +6,7 @@ use bincode::{Decode, Encode};
 use wmall_rbft::{Epoch, PublicKey, SetChange, Time};
 
 use crate::account::{Account, Holding};
+use crate::accrual::{SHARES, STREAM};
 use crate::asset::Asset;
 use crate::due;
 use crate::execute::enter_epoch;
@@ -221,5 +222,21 @@ impl Reader<'_> {
     /// Returns [`StateError`] if the entry is unreadable or corrupt.
     pub fn history(&self) -> Result<Frontier, StateError> {
         Ok(self.read(&keys::history())?.unwrap_or_default())
+    }
+}
+
+impl Reader<'_> {
+    /// Returns the units of income that an account could claim at a time, if no balance changes until then.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`StateError`] if an entry is unreadable or corrupt.
+    pub fn accrued(&self, account: &AccountId, at: Time) -> Result<u64, StateError> {
+        let Some(mut stream) = self.get(&STREAM, &())?.filter(|stream| !stream.is_idle(account)) else {
+            return Ok(0);
+        };
+        stream.advance(at);
+        let balance = self.holding(account, stream.asset)?.map_or(0, |held| held.balance);
+        Ok(stream.settled(self.get(&SHARES, &account.prefix())?, balance).take())
     }
 }

@@ -35,6 +35,11 @@ pub trait Runtime {
     /// of them gets [`FREE_ACTS`](crate::FREE_ACTS) of these free per day, so that no fee setting can lock them out.
     fn is_duty(&self, unsigned: &Unsigned) -> bool;
 
+    /// Returns the first protocol version that has a module. Before that, none of its transactions is free.
+    fn since(&self, _module: u16) -> u16 {
+        1
+    }
+
     /// Whether a restricted chain accepts this body only with a fee or a permit, even from an existing account.
     fn needs_permit(&self, _body: &Body) -> bool {
         false

@@ -132,6 +132,6 @@ impl Seats {
 
 /// Whether `text` is acceptable as a validator's address: visible ASCII within the length limit. It is not
 /// parsed or resolved.
-pub(crate) fn is_address(text: &str) -> bool {
+pub fn is_address(text: &str) -> bool {
     (1..=MAX_ADDRESS).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_graphic())
 }

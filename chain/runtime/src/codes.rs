@@ -105,3 +105,17 @@ impl From<MoneyError> for Code {
         }
     }
 }
+
+/// Returns the error code with which programs report a failed transaction. Results that a caller can act on have
+/// their own.
+pub fn error_code(result: u16) -> &'static str {
+    match result {
+        700 | 902 => "reference_used",
+        804 => "daily_limit",
+        1101 => "stale_rate",
+        1104 => "slippage",
+        1201 => "empty_deposit",
+        1202 => "deposit_overdue",
+        _ => "no_effect",
+    }
+}

@@ -11,8 +11,10 @@ use wmall_ledger::{
 };
 use wmall_rbft::{ChainId, Checker, Epoch, MAX_VALIDATORS, PublicKey, Signature, Signer, Zip215};
 
+use crate::audience::Audience;
 use crate::codes::{Code, Failure};
 use crate::module::{Module, body};
+use crate::wmall::{Electorate, faulty, is_handed_over};
 
 const UNSUPPORTED: Failure = Failure(400);
 
@@ -176,6 +178,10 @@ impl Module for Council {
     type Response = bool;
     type Section = Section;
 
+    fn audience(Query::Permitted(account): &Query) -> Audience {
+        Audience::Account(*account)
+    }
+
     fn query(Query::Permitted(account): Query, state: Reader<'_>) -> Result<bool, StateError> {
         Ok(account == council() || state.get(&PERMITS, &account)?.is_some())
     }
@@ -188,6 +194,15 @@ impl Module for Council {
         match act {
             Act::Membership { .. } | Act::Parameters(_) | Act::Upgrade { .. } => 1,
             Act::ModuleParameters(_) | Act::Permit { .. } | Act::SpendFees { .. } => 2,
+        }
+    }
+
+    fn electorate(act: &Act) -> Option<Electorate> {
+        match act {
+            // Elections choose the validators.
+            Act::Membership { .. } => None,
+            Act::SpendFees { .. } => Some(Electorate::Weight),
+            _ => Some(Electorate::Seats),
         }
     }
 
@@ -236,9 +251,16 @@ fn upgrade(protocol: u16, support: &[Support], context: &mut Context<'_, '_>) ->
         let reason = format!("the chain runs protocol {current}, so it cannot activate protocol {protocol}");
         return Err(context.reject(fail(Code::OutOfBounds.into()), reason));
     }
-    for key in context.seats().keys {
+    // Two thirds of the seats decide on an upgrade, so a single one must not be able to block it.
+    let keys = context.seats().keys;
+    let mut tolerated = if is_handed_over(context) { faulty(keys.len()) } else { 0 };
+    for key in keys {
         let announced = support.iter().find(|support| support.key == key);
         if !announced.is_some_and(|support| support.covers(&context.chain, protocol)) {
+            if let Some(left) = tolerated.checked_sub(1) {
+                tolerated = left;
+                continue;
+            }
             let reason = format!("validator {} has not announced protocol {protocol}", show_key(&key));
             return Err(context.reject(fail(UNSUPPORTED), reason));
         }

@@ -10,6 +10,7 @@ use wmall_rbft::{Evidence, Nonce, Zip215};
 
 use crate::codes::{Code, Failure};
 use crate::module::{Module, NoQuery, NoSection, body};
+use crate::wmall::{GOV_MODULE, Request, is_handed_over};
 
 /// Maximum payload size of a free system transaction, in bytes.
 const MAX_BYTES: usize = 1024;
@@ -32,7 +33,7 @@ pub enum Act {
     },
     /// Reports that a validator signed conflicting votes, as an encoded [`Evidence`]. It is recorded once per
     /// validator and epoch, with an `equivocation` event. The council decides whether to remove the
-    /// validator.
+    /// validator; the association removes it automatically.
     Evidence(#[serde(with = "Base64")] Vec<u8>),
 }
 
@@ -110,6 +111,9 @@ fn record_evidence(bytes: &[u8], context: &mut Context<'_, '_>) -> Result<(), Fa
         let id = context.id.0;
         context.write(Duties::NUMBER, EQUIVOCATIONS, &place, &id);
         context.emit("equivocation".into(), place);
+        if let Some(key) = set.keys().get(usize::from(evidence.seat.0)).filter(|_| is_handed_over(context)) {
+            Request::Punish(*key).send(context, GOV_MODULE)?;
+        }
     }
     Ok(())
 }

@@ -10,6 +10,7 @@ use wmall_ledger::{
 };
 
 use crate::assets::MAX_DECIMALS;
+use crate::audience::Audience;
 use crate::codes::{Code, Failure};
 use crate::module::{Module, body, emit};
 
@@ -226,6 +227,13 @@ impl Module for Issuers {
             Act::Freeze { asset, account, .. } => {
                 format!("the end of the freeze of {account} for asset {asset}")
             }
+        }
+    }
+
+    fn audience(query: &Query) -> Audience {
+        match *query {
+            Query::Asset(_) | Query::Symbol(_) | Query::Assets { .. } => Audience::Everyone,
+            Query::Frozen { account, .. } => Audience::Account(account),
         }
     }
 

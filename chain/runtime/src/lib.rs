@@ -14,6 +14,10 @@
 //! | 10 | [`reserve`] | 2 | mints POINT against money and a basket of points |
 //! | 11 | [`exchange`] | 2 | trades points at their merchants' rates |
 //! | 12 | [`settlement`] | 2 | keeps merchants' deposits and statements |
+//! | 13 | [`equity`] | 3 | creates and releases WMALL, and splits the network's income |
+//! | 14 | [`rewards`] | 3 | rewards validators, merchants, communities and data nodes |
+//! | 15 | [`market`] | 3 | clears limit orders in auctions; swaps, buyback and the treasury's offer |
+//! | 16 | [`gov`] | 3 | elects the validators, and decides on proposals |
 
 #![warn(missing_docs)]
 #![cfg_attr(
@@ -28,13 +32,18 @@
     )
 )]
 
+mod access;
 pub mod assets;
+mod audience;
 mod codes;
 pub mod council;
 pub mod duties;
+pub mod equity;
 pub mod exchange;
+pub mod gov;
 pub mod issuers;
 pub mod keys;
+pub mod market;
 pub mod members;
 mod module;
 pub mod payments;
@@ -43,16 +52,20 @@ pub mod points;
 pub mod records;
 mod registry;
 pub mod reserve;
+pub mod rewards;
 pub mod settlement;
 mod statement;
+pub mod wmall;
 
 #[cfg(test)]
 mod tests;
 
-pub use codes::Code;
+pub use access::{Sight, audience_of_supply};
+pub use audience::{Audience, Viewer};
+pub use codes::{Code, error_code};
 pub use module::QueryError;
 pub use registry::{
-    Modules, Sections, accounts, check, check_invariants, decode_act, decode_event, describe, explain,
-    launch, outgoing, query, schemas, topics,
+    Modules, Sections, accounts, audience_of_query, check, check_invariants, decode_act, decode_event,
+    describe, electorate_of, explain, first_use, launch, outgoing, query, schemas, topics,
 };
 pub use statement::{BadStatement, Change, Served, Statement};

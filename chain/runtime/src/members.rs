@@ -8,11 +8,13 @@ use wmall_ledger::{
     AccountId, Body, Context, Fault, PERMITS, Position, Reader, StateError, Table, Unsigned, council, encode,
 };
 
+use crate::audience::Audience;
 use crate::codes::{Code, Failure};
 use crate::module::{Module, NoSection, call, decoded, emit, is_text, page, require};
 use crate::point::{
     MEMBERS_MODULE, PAGE, POINTS_MODULE, SETTLEMENT_MODULE, count_today, position, positions,
 };
+use crate::wmall::{Electorate, HANDED_OVER};
 
 /// Maximum length of a member's name in bytes.
 pub const MAX_MEMBER_NAME: usize = 64;
@@ -22,7 +24,7 @@ pub const MAX_STAFF: usize = 256;
 pub const MEMBERS: Table<AccountId, Member> = Table::new(MEMBERS_MODULE, "members");
 
 /// The members' accounts, by id.
-const ROSTER: Table<Position, AccountId> = Table::new(MEMBERS_MODULE, "roster");
+pub(crate) const ROSTER: Table<Position, AccountId> = Table::new(MEMBERS_MODULE, "roster");
 const LAST_ID: Table<(), u32> = Table::new(MEMBERS_MODULE, "last-id");
 const STAFF: Table<Position, Staff> = Table::new(MEMBERS_MODULE, "staff");
 /// For each account with a permit from this module: the number of grants, and whether it had a permit before.
@@ -30,7 +32,7 @@ const GRANTS: Table<AccountId, (u32, bool)> = Table::new(MEMBERS_MODULE, "grants
 
 const NOT_MEMBER: Failure = Failure(800);
 const WRONG_ROLE: Failure = Failure(801);
-const NOT_ACTIVE: Failure = Failure(802);
+pub(crate) const NOT_ACTIVE: Failure = Failure(802);
 pub(crate) const NO_RIGHT: Failure = Failure(803);
 const DAILY_LIMIT: Failure = Failure(804);
 
@@ -43,12 +45,16 @@ pub enum Role {
     Merchant,
     /// Exchanges money for POINT.
     Gateway,
-    /// Has no rights yet.
+    /// May have more open orders.
     MarketMaker,
-    /// Has no rights yet.
+    /// Earns a commission on the orders that name it.
     Broker,
     /// Rules on disputed statements.
     Arbiter,
+    /// Has only the rights of every member: it locks WMALL, votes and proposes. Needs protocol 3.
+    Holder,
+    /// Shares the rewards of the merchants that name it. Needs protocol 3.
+    Community,
 }
 
 /// Whether a member may do new business.
@@ -191,6 +197,8 @@ pub(crate) enum Query {
     Members { from: u32 },
     /// The staff of a merchant.
     Staff(AccountId),
+    /// The merchants that an account works for, and whether it governs.
+    Offices(AccountId),
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -200,6 +208,44 @@ pub(crate) enum Response {
     Member(Option<Member>),
     Members(Vec<Member>),
     Staff(Vec<Staff>),
+    Offices(Offices),
+}
+
+/// What an account does for others.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Offices {
+    /// The merchants that have the account on their staff.
+    pub merchants: Vec<AccountId>,
+    /// Whether it is an active arbiter, or the account of a key of a council that still has its powers.
+    pub governs: bool,
+}
+
+/// Returns an account's offices. Only the first 20,000 members are searched for their staff.
+///
+/// # Errors
+///
+/// Returns [`StateError`] if the state cannot be read.
+pub fn offices(state: Reader<'_>, account: &AccountId) -> Result<Offices, StateError> {
+    const MAX_SEARCHED: usize = 20_000;
+    let member = state.get(&MEMBERS, account)?;
+    let has_key =
+        |council: wmall_ledger::Account| council.keys().0.iter().any(|key| AccountId::of(key) == *account);
+    let governs = member.as_ref().is_some_and(|member| member.check(Role::Arbiter).is_ok())
+        || state.account(&council())?.is_some_and(has_key) && state.get(&HANDED_OVER, &())?.is_none();
+    // Each post on a staff is one grant, and so is a membership.
+    let grants = state.get(&GRANTS, account)?.map_or(0, |(count, _)| count as usize);
+    let posts = grants.saturating_sub(member.is_some_and(|member| member.status != Status::Revoked).into());
+    let mut merchants = Vec::new();
+    for (Position(id), merchant) in
+        state.scan(&ROSTER, 0..=u32::MAX.into(), if posts > 0 { MAX_SEARCHED } else { 0 })?
+    {
+        let staff = state.get(&STAFF, &position(id as u32, u128::from_be_bytes(account.prefix())))?;
+        merchants.extend(staff.filter(|staff| staff.account == *account).map(|_| merchant));
+        if merchants.len() == posts {
+            break;
+        }
+    }
+    Ok(Offices { merchants, governs })
 }
 
 pub(crate) fn member(context: &Context<'_, '_>, account: &AccountId) -> Result<Member, Failure> {
@@ -398,6 +444,13 @@ impl Module for Members {
         }
     }
 
+    fn audience(query: &Query) -> Audience {
+        match *query {
+            Query::Member(_) | Query::Members { .. } => Audience::Everyone,
+            Query::Staff(account) | Query::Offices(account) => Audience::Account(account),
+        }
+    }
+
     fn query(query: Query, state: Reader<'_>) -> Result<Response, StateError> {
         Ok(match query {
             Query::Member(account) => Response::Member(state.get(&MEMBERS, &account)?),
@@ -406,6 +459,7 @@ impl Module for Members {
                 let members = accounts.iter().filter_map(|account| state.get(&MEMBERS, account).transpose());
                 Response::Members(members.collect::<Result<_, _>>()?)
             }
+            Query::Offices(account) => Response::Offices(offices(state, &account)?),
             Query::Staff(merchant) => Response::Staff(match state.get(&MEMBERS, &merchant)? {
                 Some(merchant) => page(state, &STAFF, positions(merchant.id, 0), MAX_STAFF)?,
                 None => Vec::new(),
@@ -419,6 +473,15 @@ impl Module for Members {
         | Act::Delegate { account, .. }
         | Act::Dismiss { account }) = act;
         vec![account]
+    }
+
+    fn since(act: &Act) -> u16 {
+        let is_new = |role: &Role| matches!(role, Role::Holder | Role::Community);
+        if matches!(act, Act::Admit { roles, .. } if roles.iter().any(is_new)) { 3 } else { 2 }
+    }
+
+    fn electorate(act: &Act) -> Option<Electorate> {
+        matches!(act, Act::Admit { .. } | Act::SetStatus { .. }).then_some(Electorate::Seats)
     }
 
     fn is_duty(unsigned: &Unsigned) -> bool {

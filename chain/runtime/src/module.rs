@@ -12,7 +12,9 @@ use wmall_ledger::{
     StateError, Table, Unsigned, decode, encode,
 };
 
+use crate::audience::Audience;
 use crate::codes::{Code, Failure};
+use crate::wmall::{Decree, Electorate, GOV_MODULE};
 
 /// A module that executes one family of transactions.
 pub(crate) trait Module: Sync {
@@ -44,6 +46,11 @@ pub(crate) trait Module: Sync {
 
     /// Responds to a query. The work must be bounded.
     fn query(query: Self::Query, state: Reader<'_>) -> Result<Self::Response, StateError>;
+
+    /// Returns who may run a query.
+    fn audience(_: &Self::Query) -> Audience {
+        Audience::Auditors
+    }
 
     /// Returns the first protocol version that has this action.
     fn since(_: &Self::Act) -> u16 {
@@ -86,6 +93,11 @@ pub(crate) trait Module: Sync {
         false
     }
 
+    /// Returns who decides on this action of the council in a proposal, or `None` if it cannot be proposed.
+    fn electorate(_: &Self::Act) -> Option<Electorate> {
+        None
+    }
+
     /// Whether this is a system transaction; see [`wmall_ledger::Runtime::is_duty`].
     fn is_duty(_: &Unsigned) -> bool {
         false
@@ -114,6 +126,11 @@ pub enum QueryError {
 
 pub(crate) fn body<M: Module>(act: &M::Act) -> Body {
     Body { module: M::NUMBER, payload: encode(act) }
+}
+
+/// Decodes a body if it is an action of `M`.
+pub(crate) fn act_in<M: Module>(body: &Body) -> Option<M::Act> {
+    (body.module == M::NUMBER).then(|| decode(&body.payload).ok())?
 }
 
 /// Sends a request to another module; see [`Module::serve`].
@@ -179,11 +196,13 @@ pub(crate) trait AnyModule: Sync {
     fn launch(&self, section: Value, genesis: &Genesis, launch: &mut Launch<'_>) -> Result<(), BadGenesis>;
     fn query(&self, query: Value, state: Reader<'_>) -> Result<Value, QueryError>;
     fn broken_invariant(&self, state: Reader<'_>) -> Result<Option<String>, StateError>;
+    fn audience(&self, query: &Value) -> Option<Audience>;
     fn describe(&self, payload: &[u8]) -> Option<String>;
     fn named(&self, payload: &[u8]) -> Vec<AccountId>;
     fn outgoing(&self, payload: &[u8], asset: AssetId) -> u64;
     fn needs_permit(&self, payload: &[u8]) -> bool;
     fn is_duty(&self, unsigned: &Unsigned) -> bool;
+    fn electorate(&self, payload: &[u8]) -> Option<Electorate>;
     fn act_json(&self, payload: &[u8]) -> Option<Value>;
     fn event_json(&self, data: &[u8]) -> Option<Value>;
     fn schemas(&self, all: &mut SchemaGenerator) -> Value;
@@ -222,7 +241,16 @@ impl<M: Module> AnyModule for M {
     }
 
     fn serve(&self, caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Result<(), Failure> {
-        <M as Module>::serve(caller, request, context)
+        if caller != GOV_MODULE {
+            return <M as Module>::serve(caller, request, context);
+        }
+        match decoded(request)? {
+            Decree::Enact(payload) => AnyModule::run(self, &payload, context),
+            Decree::Check(electorate, payload) => {
+                let is_right = M::electorate(&act_of::<M>(&payload, context.protocol())?) == Some(electorate);
+                require(context, is_right, "a measure cannot be proposed, or is for the other electorate")
+            }
+        }
     }
 
     fn launch(&self, section: Value, genesis: &Genesis, launch: &mut Launch<'_>) -> Result<(), BadGenesis> {
@@ -238,6 +266,10 @@ impl<M: Module> AnyModule for M {
 
     fn broken_invariant(&self, state: Reader<'_>) -> Result<Option<String>, StateError> {
         <M as Module>::broken_invariant(state)
+    }
+
+    fn audience(&self, query: &Value) -> Option<Audience> {
+        M::Query::deserialize(query).ok().as_ref().map(<M as Module>::audience)
     }
 
     fn describe(&self, payload: &[u8]) -> Option<String> {
@@ -258,6 +290,10 @@ impl<M: Module> AnyModule for M {
 
     fn is_duty(&self, unsigned: &Unsigned) -> bool {
         <M as Module>::is_duty(unsigned)
+    }
+
+    fn electorate(&self, payload: &[u8]) -> Option<Electorate> {
+        <M as Module>::electorate(&decode(payload).ok()?)
     }
 
     fn act_json(&self, payload: &[u8]) -> Option<Value> {

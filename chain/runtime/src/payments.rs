@@ -14,6 +14,7 @@ use wmall_ledger::{
     StateError, Table, TransactionId, decode, encode, held,
 };
 
+use crate::audience::Audience;
 use crate::codes::{Code, Failure};
 use crate::issuers::check_issuer;
 use crate::module::{Module, NoSection, body, call, decoded, emit, is_text, require};
@@ -312,6 +313,13 @@ impl Module for Payments {
             parts.filter(|(_, part)| !part.is_empty()).map(|(name, part)| format!(", {name} {part:?}")),
         );
         text
+    }
+
+    fn audience(query: &Query) -> Audience {
+        match *query {
+            Query::Reference { sender, .. } => Audience::Account(sender),
+            Query::Holds { .. } => Audience::Auditors,
+        }
     }
 
     fn query(query: Query, state: Reader<'_>) -> Result<Response, StateError> {

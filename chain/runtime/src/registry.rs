@@ -7,13 +7,17 @@ use schemars::SchemaGenerator;
 use serde_json::{Map, Value, json};
 use wmall_ledger::{
     AccountId, AssetId, BadGenesis, Body, Context, Event, Fault, Genesis, Launch, LedgerEvent,
-    ModuleParameter, RESTRICTED, Reader, Receipt, Runtime, State, StateError, Transaction, Unsigned, Writes,
+    ModuleParameter, RESTRICTED, Reader, Receipt, Runtime, State, StateError, Transaction, TransactionId,
+    Unsigned, Writes,
 };
 
+use crate::audience::Audience;
 use crate::codes::{Code, MEANINGS};
 use crate::module::{AnyModule, QueryError};
+use crate::wmall::{Electorate, NEEDS_PROPOSAL, is_handed_over};
 use crate::{
-    assets, council, duties, exchange, issuers, keys, members, payments, points, records, reserve, settlement,
+    assets, council, duties, equity, exchange, gov, issuers, keys, market, members, payments, points,
+    records, reserve, rewards, settlement,
 };
 
 const MODULES: &[&dyn AnyModule] = &[
@@ -29,6 +33,10 @@ const MODULES: &[&dyn AnyModule] = &[
     &reserve::Reserve,
     &exchange::Exchange,
     &settlement::Settlement,
+    &equity::Equity,
+    &rewards::Rewards,
+    &market::Market,
+    &gov::Gov,
 ];
 /// The name of module 0 in JSON and in `chain.toml`.
 const LEDGER: &str = "ledger";
@@ -47,7 +55,17 @@ pub struct Modules;
 impl Runtime for Modules {
     fn run(&self, transaction: &Transaction, context: &mut Context<'_, '_>) -> Result<(), u16> {
         let Body { module, payload } = &transaction.unsigned.body;
-        find(*module).map_err(|code| code as u16)?.run(payload, context).map_err(|failure| failure.0)
+        let found = find(*module).map_err(|code| code as u16)?;
+        let is_powerless = context.sender == wmall_ledger::council() && is_handed_over(context);
+        found.run(payload, context).map_err(|failure| failure.0)?;
+        // The action runs first, so that a simulation reports the flaws of a decision that will be proposed.
+        if is_powerless
+            && (*module == <council::Council as crate::module::Module>::NUMBER
+                || found.electorate(payload).is_some())
+        {
+            return Err(NEEDS_PROPOSAL);
+        }
+        Ok(())
     }
 
     fn run_due(&self, act: &Body, context: &mut Context<'_, '_>) -> Result<(), u16> {
@@ -64,6 +82,10 @@ impl Runtime for Modules {
 
     fn is_duty(&self, unsigned: &Unsigned) -> bool {
         find(unsigned.body.module).is_ok_and(|module| module.is_duty(unsigned))
+    }
+
+    fn since(&self, module: u16) -> u16 {
+        find(module).map_or(u16::MAX, |module| module.declaration().since)
     }
 
     fn needs_permit(&self, body: &Body) -> bool {
@@ -140,6 +162,25 @@ pub fn query(module: &str, query: Value, state: &dyn State) -> Result<Value, Que
     found
         .ok_or_else(|| QueryError::Invalid(format!("there is no module {module:?}")))?
         .query(query, Reader(state))
+}
+
+/// Returns who may run a query, or `None` if the query is invalid.
+pub fn audience_of_query(module: &str, query: &Value) -> Option<Audience> {
+    MODULES.iter().find(|known| known.declaration().name == module)?.audience(query)
+}
+
+/// Returns who decides on a council action in a proposal, or `None` if it cannot be proposed.
+pub fn electorate_of(body: &Body) -> Option<Electorate> {
+    find(body.module).ok()?.electorate(&body.payload)
+}
+
+/// Returns the transaction that first used the reference, if `receipt` is that of a retry without an effect.
+pub fn first_use(receipt: &Receipt) -> Option<TransactionId> {
+    let of_entry = match Vec::from_iter(points::Event::of(receipt))[..] {
+        [points::Event::Repeated { transaction, .. }] => Some(transaction),
+        _ => None,
+    };
+    of_entry.or_else(|| Some(payments::Referenced::repeated_by(receipt)?.transaction))
 }
 
 /// Checks the invariants of all modules. This reads whole tables, so it is meant for tests and audits.

@@ -4,9 +4,9 @@
 use std::time::Instant;
 
 use tracing::Instrument;
-use wmall_chain_runtime::{Modules, duties};
-use wmall_ledger::{REMEMBERED, Reader, Unsigned, estimate};
-use wmall_rbft::{Batch, Certificate, Committed, Digest, Evidence, Message, Outbox, Output, Rbft, To};
+use wmall_chain_runtime::{Modules, duties, gov};
+use wmall_ledger::{Body, REMEMBERED, Reader, Unsigned, estimate};
+use wmall_rbft::{Batch, Certificate, Committed, Digest, Evidence, Message, Outbox, Output, Rbft, Time, To};
 
 use super::adoption::adopt;
 use super::batch_bounds::BatchBounds;
@@ -19,6 +19,9 @@ use crate::sync::Distance;
 
 /// Validity period of this validator's system transactions, in milliseconds.
 const DUTY_VALIDITY_MS: u64 = 60_000;
+/// Intervals between two checks for an open roll call, and between two answers to it, in milliseconds.
+const ROLL_CALL_POLL_MS: u64 = 1000;
+const ROLL_CALL_RETRY_MS: u64 = 4000;
 /// Nonce lane of this validator's system transactions.
 const DUTY_LANE: u8 = 15;
 
@@ -45,7 +48,7 @@ impl Engine {
             Output::SyncState(certificate) => self.sync(certificate, Distance::Far),
             // While catching up, the state is stale and the rejoin transaction would get the wrong nonce.
             Output::Rejoin(_) if self.parts.status.adopting().is_some() => {}
-            Output::Rejoin(nonce) => self.submit_duty(&duties::Act::Rejoin { nonce })?,
+            Output::Rejoin(nonce) => self.submit_duty(duties::Act::Rejoin { nonce }.body())?,
             Output::Evidence(evidence) => {
                 self.evidence.push(*evidence);
                 self.submit_evidence()?;
@@ -77,6 +80,12 @@ impl Engine {
     fn send(&self, to: To, message: &Message) {
         let outgoing = Outgoing::from(message);
         self.parts.peers.send(to, &outgoing);
+        #[cfg(feature = "testing")]
+        if let Some(second) =
+            super::equivocation::conflicting(message, &self.parts.ledger.chain, &self.parts.key.signer())
+        {
+            self.parts.peers.send(to, &Outgoing::from(&second));
+        }
         // Followers learn the height of the chain from checkpoint messages.
         if matches!((to, message), (To::All, Message::Checkpoint { .. })) {
             self.parts.peers.send_to_followers(&outgoing);
@@ -171,7 +180,7 @@ impl Engine {
     }
 
     /// Signs a system transaction and adds it to the mempool, unless a simulation shows that it would fail.
-    fn submit_duty(&self, act: &duties::Act) -> Result<(), RunError> {
+    fn submit_duty(&self, body: Body) -> Result<(), RunError> {
         let EngineParts { ledger, clock, mempool, key, .. } = &self.parts;
         let lane = (key.account(), DUTY_LANE);
         let next = ledger.next_nonce(&lane)?;
@@ -179,7 +188,7 @@ impl Engine {
         // back.
         let now = clock.now().max(ledger.state().head().time.plus(1));
         let until = now.0 + DUTY_VALIDITY_MS;
-        let unsigned = Unsigned::new(&ledger.chain, lane.0, next, until, act.body());
+        let unsigned = Unsigned::new(&ledger.chain, lane.0, next, until, body);
         let transaction = key.sign(Unsigned { lane: DUTY_LANE, ..unsigned });
         let expected = {
             let state = ledger.state();
@@ -208,7 +217,22 @@ impl Engine {
         }
         drop(state);
         self.evidence = open;
-        self.evidence.iter().try_for_each(|e| self.submit_duty(&duties::Act::Evidence(e.encode())))
+        self.evidence.iter().try_for_each(|e| self.submit_duty(duties::Act::Evidence(e.encode()).body()))
+    }
+
+    /// Answers the open roll call, and again after a pause while the chain has not recorded the answer.
+    pub(super) fn answer_roll_call(&mut self, now: Time) -> Result<(), RunError> {
+        self.roll_call_at = now.plus(ROLL_CALL_POLL_MS);
+        let EngineParts { ledger, status, key, peers, .. } = &self.parts;
+        let open = gov::unanswered(Reader(&*ledger.state()), &key.public())?;
+        let Some((roll_call, mut connected)) = open.filter(|_| status.has_seat() && self.syncing.is_none())
+        else {
+            return Ok(());
+        };
+        let links = [peers.connected(), peers.connected_followers()].concat();
+        connected.retain(|key| links.contains(key));
+        self.roll_call_at = now.plus(ROLL_CALL_RETRY_MS);
+        self.submit_duty(gov::Act::Answer { roll_call, connected }.body())
     }
 
     /// Publishes this validator's advertised address on the chain if the state has a different one.
@@ -217,7 +241,7 @@ impl Engine {
         let known = Reader(&*ledger.state()).address(&key.public())?;
         match advertise {
             Some(address) if status.has_seat() && known.as_ref() != Some(address) => {
-                self.submit_duty(&duties::Act::Address(address.clone()))
+                self.submit_duty(duties::Act::Address(address.clone()).body())
             }
             _ => Ok(()),
         }

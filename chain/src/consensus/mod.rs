@@ -13,6 +13,8 @@ mod adoption;
 mod batch_bounds;
 mod drift;
 mod effects;
+#[cfg(feature = "testing")]
+pub(crate) mod equivocation;
 mod event;
 mod guard;
 mod messages;
@@ -160,6 +162,8 @@ pub(crate) struct Engine {
     /// Time of the next periodic maintenance: expiring transactions, resubmitting evidence and refreshing
     /// addresses.
     expire_at: Time,
+    /// Time of the next check for an open roll call.
+    roll_call_at: Time,
     drift: Drift,
     quotas: Quotas,
     /// Background tasks, which are aborted when the engine is dropped.
@@ -179,6 +183,7 @@ impl Engine {
             early: BTreeMap::new(),
             storing: 0,
             expire_at: Time(0),
+            roll_call_at: Time(0),
             drift: Drift::default(),
             quotas: Quotas::default(),
             tasks: JoinSet::new(),
@@ -288,6 +293,9 @@ impl Engine {
             // Validators may have changed their addresses.
             self.update_links()?;
             self.publish_address()?;
+        }
+        if now >= self.roll_call_at {
+            self.answer_roll_call(now)?;
         }
         Ok(())
     }

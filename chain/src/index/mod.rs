@@ -1,5 +1,7 @@
 //! The optional index of transactions by id, account and topic. It is derived from the blocks, and can be deleted.
 
+mod activity;
+mod feeds;
 mod history;
 mod refill;
 mod store;

@@ -11,12 +11,13 @@ use std::sync::{Mutex, PoisonError};
 use bincode::{Decode, Encode};
 use tokio::sync::watch;
 use wmall_archive::StoredBlock;
-use wmall_chain_api::{PlaceView, Subject};
+use wmall_chain_api::{Feed, PlaceView, Subject};
 use wmall_kv::{Changes, Store, StoreError};
 use wmall_ledger::{AccountId, StateError, Transaction, TransactionId, decode, encode, read_batch};
 use wmall_rbft::Sequence;
 use wmall_runtime::view::{Buffered, LsmStore, OnDisk};
 
+use super::feeds::{self, AFTER_SCHEDULED, Deltas};
 use crate::storage::block_log::BlockLog;
 
 /// The position of a transaction's receipt in the chain, with its result code and fee.
@@ -35,7 +36,7 @@ const TRANSACTIONS: u8 = b't';
 const ACCOUNTS: u8 = b'A';
 const TOPICS: u8 = b'r';
 const SCHEDULED: u8 = b's';
-const BLOCKS: &[u8] = b"B";
+const BLOCKS: &[u8] = b"C";
 /// The account prefix and range key of format 2, which indexed accounts by their whole id. A release that
 /// finds no range under its own key rebuilds the index.
 const LEGACY_ACCOUNTS: u8 = b'a';
@@ -117,8 +118,10 @@ fn entries(block: &StoredBlock) -> Result<Vec<Entry>, StateError> {
         let named =
             transactions.next().map(|transaction| wmall_chain_runtime::accounts(&transaction.unsigned));
         let subject = if named.is_some() { Subject::Account } else { Subject::Scheduled };
+        let rank = PlaceView { height, index: if named.is_some() { index | AFTER_SCHEDULED } else { index } };
         let mut accounts = named.unwrap_or_default();
         accounts.extend(receipt.ledger_events().flat_map(|event| event.accounts()));
+        all.extend(feeds::entries(receipt, accounts.iter(), rank));
         let accounts = accounts.into_iter().map(|account| subject(account.into()));
         let topics = wmall_chain_runtime::topics(receipt).cloned().map(Subject::Topic);
         let at = PlaceView { height, index };
@@ -139,6 +142,11 @@ fn migrate(store: &dyn Store) -> Result<(), StoreError> {
         for (key, value) in page {
             if let Some((prefix, place)) = key.get(1..17).zip(key.get(33..)) {
                 changes.insert([&[ACCOUNTS], prefix, place].concat(), Some(value));
+            }
+            if let Some((id, place)) = key.get(1..).and_then(<[u8]>::first_chunk).zip(place_of(&key)) {
+                let (feed, index) =
+                    (feeds::prefix(Feed::Account(AccountId(*id).into())), place.index | AFTER_SCHEDULED);
+                changes.insert(feeds::key(&feed, PlaceView { index, ..place }), Some(encode(&Deltas::new())));
             }
             changes.insert(key, None);
         }
@@ -297,6 +305,32 @@ impl Index {
         Ok((places, next))
     }
 
+    /// Iterates over the entries of a feed that precede `before`, newest first.
+    pub(super) fn feed(
+        &self,
+        of: Feed,
+        before: PlaceView,
+    ) -> impl Iterator<Item = Result<(PlaceView, Deltas), StateError>> {
+        const STEP: usize = 128;
+        let prefix = feeds::prefix(of);
+        let (mut after, mut page) = (feeds::key(&prefix, before), Vec::new().into_iter());
+        let entries = std::iter::from_fn(move || {
+            if page.len() == 0 {
+                match self.store.scan(&prefix, Some(&after), STEP) {
+                    Ok(found) => page = found.into_iter(),
+                    Err(error) => return Some(Err(failed(&error))),
+                }
+            }
+            let (key, value) = page.next()?;
+            let inverted = place_of(&key)?;
+            after = key;
+            let rank = PlaceView { height: !inverted.height, index: !inverted.index };
+            Some(decode(&value).map(|deltas| (rank, deltas)).map_err(|error| failed(&error)))
+        });
+        // Blocks below the range may be indexed only in part.
+        entries.take_while(|entry| !entry.as_ref().is_ok_and(|(rank, _)| rank.height < self.first()))
+    }
+
     /// Returns a receiver that wakes when the indexed range changes.
     pub(crate) fn changes(&self) -> watch::Receiver<(u64, u64)> {
         self.blocks.subscribe()
@@ -364,6 +398,8 @@ mod tests {
         let index = Index::open(directory.path(), 100).unwrap();
         let (places, _) = index.places(&Subject::Account(Hex(id)), (PlaceView::default(), 9), 10).unwrap();
         assert_eq!(places.iter().map(|place| place.height).collect::<Vec<_>>(), [3, 7]);
+        let feed = index.feed(Feed::Account(Hex(id)), PlaceView { height: 10, index: 0 });
+        assert_eq!(Vec::from_iter(feed.map(|entry| entry.unwrap().0.height)), [7, 3]);
         assert_eq!((index.first(), index.next(), index.store.scan(b"a", None, 1).unwrap().len()), (1, 10, 0));
     }
 
@@ -409,8 +445,8 @@ mod tests {
             assert!(index.places(&account, (PlaceView::default(), 290), 7).is_err(), "the first are gone");
             assert_eq!(index.place(&all[250].receipts[0].id).map(|place| place.height), Some(251));
             assert_eq!(index.place(&all[150].receipts[0].id), None);
-            // Each block has an id, an account and a topic entry. One more key holds the range.
-            assert_eq!(index.store.scan(&[], None, usize::MAX).unwrap().len(), 3 * 100 + 1);
+            // Each block has an id, an account, a feed and a topic entry. One more key holds the range.
+            assert_eq!(index.store.scan(&[], None, usize::MAX).unwrap().len(), 4 * 100 + 1);
         }
         // Simulate a snapshot restore while the index lags: the log starts far beyond the height that the
         // indexing task last saw.

@@ -26,12 +26,14 @@ pub async fn attack(
     let chain = genesis.id();
     let set = ValidatorSet::new(Epoch(0), genesis.validators.iter().map(|v| v.key).collect())?;
     let seat = set.seat_of(&key.public()).ok_or("the key is not in the genesis validator set")?;
-    let vote = |digest: u8| {
+    let vote = |sequence: u64, digest: u8| {
         let (kind, digest) = (VoteKind::Commit, Digest([digest; 32]));
-        let vote = Vote { epoch: Epoch(0), kind, view: View(0), sequence: Sequence(8), digest };
+        let vote = Vote { epoch: Epoch(0), kind, view: View(0), sequence: Sequence(sequence), digest };
         Message::Commit(vote.sign(&chain, seat, &key.signer())).encode()
     };
-    let (votes, view) = ([vote(1), vote(2)], longest_view(seat));
+    // Victims ignore votes outside their window, which may have moved before the attacker connects.
+    let votes: Vec<_> = (8..200).step_by(10).flat_map(|at| [vote(at, 1), vote(at, 2)]).collect();
+    let view = longest_view(seat);
     let socket = Socket::bind(([127, 0, 0, 1], 0).into())?;
     let mut attacks = JoinSet::new();
     for victim in victims {
@@ -57,7 +59,7 @@ fn stale_batch(Introduction { chain, key, .. }: &Introduction, nonce: u64) -> Ve
     Message::encode_batch(&Batch::sign(chain, key.public(), payload, &key.signer()))
 }
 
-async fn attack_one(socket: Socket, own: Introduction, victim: SocketAddr, votes: [Vec<u8>; 2], view: Bytes) {
+async fn attack_one(socket: Socket, own: Introduction, victim: SocketAddr, votes: Vec<Vec<u8>>, view: Bytes) {
     for round in 0u64.. {
         let Ok(connecting) = socket.connect(victim) else { return };
         let Ok(connection) = connecting.await else { continue };

@@ -51,12 +51,19 @@ impl Followers {
     pub(super) fn access(&self, key: &PublicKey, handles: &NetworkHandles) -> Access {
         let is_listed = self.config.lock().unwrap_or_else(PoisonError::into_inner).allow.contains(&Hex(*key));
         match self.is_open() {
-            _ if is_listed || is_validator(key, handles) => Access::ReadAndRelay,
+            _ if is_listed || is_validator(key, handles) || is_of_member(key, handles) => {
+                Access::ReadAndRelay
+            }
             true if self.has_rpc_tokens => Access::Read,
             true => Access::ReadAndRelay,
             false => Access::None,
         }
     }
+}
+
+/// Whether a member of the association has registered the key. Otherwise the validators could keep out their rivals.
+fn is_of_member(key: &PublicKey, handles: &NetworkHandles) -> bool {
+    wmall_chain_runtime::gov::may_follow(Reader(&*handles.ledger.state()), key).unwrap_or(false)
 }
 
 /// Whether a key belongs to a validator of this epoch or the next one.

@@ -2,6 +2,7 @@
 //! vote.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use wmall_chain_api::{ChainApiClient, KeyFile, PlaceView, Subject};
 
@@ -9,7 +10,7 @@ use super::Peers;
 use super::attack::attack;
 use super::hello::Introduction;
 use super::inbox::{PeerEvent, queues};
-use crate::tests::Chain;
+use crate::tests::{Chain, LONG};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_hostile_validator_changes_nothing_and_is_noted() {
@@ -23,8 +24,12 @@ async fn a_hostile_validator_changes_nothing_and_is_noted() {
         chain.put(round as usize % 3, round * 10..round * 10 + 10).await;
     }
     let (client, topic) = (chain.client(0).await, Subject::Topic("equivocation".into()));
-    let noted = client.history(topic, PlaceView::default(), 10).await.unwrap().entries;
-    assert!(!noted.is_empty(), "the double vote was not recorded on the chain");
+    let recorded = async {
+        while client.history(topic.clone(), PlaceView::default(), 1).await.unwrap().entries.is_empty() {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    };
+    tokio::time::timeout(LONG, recorded).await.expect("the double vote was not recorded on the chain");
     attack.abort();
     for i in 0..3 {
         chain.stop(i).await;

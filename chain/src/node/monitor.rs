@@ -8,8 +8,8 @@ use wmall_chain_api::StatusView;
 use crate::rpc::Api;
 
 const INTERVAL: Duration = Duration::from_secs(1);
-/// Number of consecutive checks without a quorum before a halt is logged. Peers need a moment to connect
-/// after startup.
+/// Number of consecutive checks before a halt is logged. Peers need a moment to connect after startup, and to report
+/// their archived heights in a new epoch.
 const GRACE_CHECKS: u32 = 5;
 
 /// A problem's log message, and its details while it lasts.
@@ -17,7 +17,7 @@ type Problem = (&'static str, Option<String>);
 
 /// Runs until the validator stops.
 pub(crate) async fn monitor(api: Api) {
-    let (mut height, mut without_quorum) = (0, 0u32);
+    let (mut height, mut halted_checks) = (0, 0u32);
     let mut active = BTreeSet::new();
     loop {
         tokio::time::sleep(INTERVAL).await;
@@ -26,9 +26,9 @@ pub(crate) async fn monitor(api: Api) {
         let is_waiting = api.wants_block() && !is_full && status.seat.is_some();
         api.set_stalled(is_waiting && status.height == height);
         height = status.height;
-        without_quorum =
-            if status.connected < status.quorum() { without_quorum.saturating_add(1) } else { 0 };
-        for (problem, details) in problems(&status, without_quorum > GRACE_CHECKS) {
+        let is_halted = status.connected < status.quorum() || status.state == "waiting";
+        halted_checks = if is_halted { halted_checks.saturating_add(1) } else { 0 };
+        for (problem, details) in problems(&status, halted_checks > GRACE_CHECKS) {
             match details {
                 Some(details) if active.insert(problem) => tracing::warn!(details, "{problem}"),
                 None if active.remove(problem) => tracing::info!("resolved: {problem}"),
@@ -38,11 +38,11 @@ pub(crate) async fn monitor(api: Api) {
     }
 }
 
-fn problems(status: &StatusView, lacks_quorum: bool) -> [Problem; 7] {
-    let halt = if lacks_quorum {
+fn problems(status: &StatusView, is_lasting: bool) -> [Problem; 7] {
+    let halt = if is_lasting && status.connected < status.quorum() {
         let (connected, size, quorum) = (status.connected, status.validators, status.quorum());
         Some(format!("{connected} of {size} validators are connected, and a quorum is {quorum}"))
-    } else if status.state == "waiting" {
+    } else if is_lasting && status.state == "waiting" {
         Some("it is waiting for the archive".into())
     } else {
         status.is_stalled().then(|| format!("no new block since block {} for 30 s", status.height))

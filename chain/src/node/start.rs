@@ -120,7 +120,8 @@ pub(crate) fn open(
     let index = if max > 0 { Some(Arc::new(Index::open(directory, max)?)) } else { None };
     let client = LightClient::new(genesis).map_err(wmall_ledger::BadGenesis::from);
     let client = client.map_err(wmall_chain_api::GenesisError::from)?;
-    let ledger = Ledger::new(directory, (client, parameters.config()), state, blocks, snapshots);
+    let origin = (wmall_ledger::encode(genesis), client, parameters.config());
+    let ledger = Ledger::new(directory, origin, state, blocks, snapshots);
     let ledger = Arc::new(ledger.map_err(|e| RunError::Folders(format!("{}: {e}", directory.display())))?);
     let (consensus, clock) = (Arc::<ConsensusStatus>::default(), Arc::new(Clock::new()));
     let capacity = config.raw.pool_transactions;

@@ -1,7 +1,7 @@
 //! Remote access to the RPC server, with TLS and bearer tokens.
 //!
-//! The token file has one line per token: a name, the token's hash, and optionally the word `operator`. It is
-//! read for each connection, so adding or revoking a token takes effect with the next connection.
+//! The token file has one line per token, with its name, hash and role. It is read for each connection, so adding or
+//! revoking a token takes effect with the next connection. `restricted.rs` serves the roles below auditor.
 //!
 //! An ordinary token grants only access to the API: a transaction's authority comes from its signatures. An
 //! operator token can also read the process's settings, metrics and log, and change the settings that apply
@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
 
 use tokio_rustls::TlsAcceptor;
-use wmall_chain_api::Token;
+use wmall_chain_api::{Token, TokenRole};
 use wmall_runtime::tls::{Tls, TlsFiles};
 
 use crate::config::AccessConfig;
@@ -42,19 +42,16 @@ impl Access {
         self.tls.lock().unwrap_or_else(PoisonError::into_inner).acceptor().clone()
     }
 
-    /// Authenticates an `authorization` header. Returns the token's name and whether it is an operator token,
+    /// Authenticates an `authorization` header. Returns the token's name and role,
     /// or `None` if the token is missing or unknown.
-    pub(super) async fn admit(&self, authorization: Option<&[u8]>) -> Option<(Source, Option<Operator>)> {
+    pub(super) async fn admit(&self, authorization: Option<&[u8]>) -> Option<(Source, TokenRole)> {
         let shown = std::str::from_utf8(authorization?).ok()?.strip_prefix("Bearer ")?;
         let hash = shown.trim().parse::<Token>().ok()?.hash();
         let known = tokio::fs::read(&self.tokens).await;
         let known =
             known.inspect_err(|error| tracing::error!(name: "the_tokens_can_t_be_read", %error, "cannot read the RPC token file")).ok()?;
         let known = wmall_runtime::text::decode(&known)?;
-        let mut lines = known.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
-        // Token hashes are not secret, so the comparison need not take constant time.
-        let line = lines.find(|words| words.get(1) == Some(&hash.as_str()))?;
-        let operator = (line.get(2) == Some(&"operator")).then_some(Operator);
-        Some((Source(Some((*line.first()?).into())), operator))
+        let (name, role) = known.lines().find_map(|line| TokenRole::in_line(line, &hash))?;
+        Some((Source(Some(name.into())), role))
     }
 }

@@ -8,9 +8,10 @@ use jsonrpsee::types::ErrorObjectOwned;
 use jsonrpsee::{Extensions, PendingSubscriptionSink};
 use serde_json::{Value, json};
 use wmall_chain_api::{
-    AccountView, ApiCode, BlockView, Bytes, ChainApiServer, DecodedView, EstimateView, Hex, HistoryView,
-    LookupView, ModuleParameterView, ParametersView, PlaceView, ProofView, ReportView, SeatView,
-    SimulationView, Stage, StatusView, Subject, Submitted, TransactionState, TransactionView, ValidatorsView,
+    AccountView, ActivityFilter, ActivityView, ApiCode, BlockView, Bytes, ChainApiServer, DecodedView,
+    EstimateView, Feed, Hex, HistoryView, LookupView, ModuleParameterView, ParametersView, PlaceView,
+    ProofView, ReportView, SeatView, SimulationView, Stage, StatusView, Subject, Submitted, TransactionState,
+    TransactionView, ValidatorsView,
 };
 use wmall_chain_runtime::{Modules, QueryError};
 use wmall_ledger::{AccountId, AssetId, Reader, Runtime, TransactionId, account_key, encode, holding_key};
@@ -53,7 +54,7 @@ impl Api {
     }
 
     /// Whether a receipt's block can be read yet. The mempool learns of a block a moment earlier.
-    fn is_readable(&self, place: &ReceiptPosition) -> bool {
+    pub(super) fn is_readable(&self, place: &ReceiptPosition) -> bool {
         place.height <= self.node.ledger.heights().executed
     }
 
@@ -306,6 +307,16 @@ impl ChainApiServer for Api {
         self.index()?.history(&self.node.reader, (of, from), max).await.map_err(unreadable)
     }
 
+    async fn activity(&self, of: Feed, filter: ActivityFilter, limit: u32) -> RpcResult<ActivityView> {
+        self.check_state().map_err(unreadable)?;
+        let max = (limit as usize).clamp(1, MAX_PER_CALL);
+        self.index()?.activity(&self.node.reader, (of, filter), max).await.map_err(unreadable)
+    }
+
+    async fn genesis(&self) -> RpcResult<Bytes> {
+        Ok(Bytes(self.node.ledger.genesis.clone()))
+    }
+
     async fn report(&self, asked: &Extensions) -> RpcResult<ReportView> {
         check_operator(asked)?;
         self.run_blocking(|this| {
@@ -337,7 +348,7 @@ impl ChainApiServer for Api {
         of: Subject,
         from: PlaceView,
     ) -> SubscriptionResult {
-        self.stream_history(pending, of, from).await
+        self.stream_history(pending, (of, from), |entry| entry).await
     }
 
     async fn follow(&self, pending: PendingSubscriptionSink, from: u64) -> SubscriptionResult {

@@ -195,7 +195,9 @@ impl Dispatcher {
     ) -> MethodResponse {
         // Each connection has its own methods, so one connection id serves all.
         let (id, conn_id) = (Id::Null, ConnectionId(0));
-        match (self.methods.method(method), stream) {
+        // A caller with a restricted role brings its own.
+        let methods = caller.get::<Methods>().unwrap_or(&self.methods).clone();
+        match (methods.method(method), stream) {
             (None, _) => MethodResponse::error(id, ErrorCode::MethodNotFound),
             (Some(MethodCallback::Sync(call)), _) => call(id, parameters, MAX_RESPONSE, caller),
             (Some(MethodCallback::Async(call)), _) => {

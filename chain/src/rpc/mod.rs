@@ -9,6 +9,7 @@ mod counted;
 mod dispatch;
 mod origin;
 mod pace;
+mod restricted;
 mod serve;
 mod status;
 mod subscriptions;

@@ -19,7 +19,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 
-use wmall_chain_api::ChainApiServer;
+use wmall_chain_api::{ChainApiServer, TokenRole};
 use wmall_runtime::Shutdown;
 use wmall_runtime::metrics::Metrics;
 
@@ -28,6 +28,7 @@ use super::counted::CountedCalls;
 use super::dispatch::{Dispatcher, MAX_REQUEST};
 use super::origin::Origin;
 use super::pace::{Pace, RequestBudget};
+use super::restricted::Restricted;
 use super::unread::{Budget, Metered, Unread};
 use super::{Api, websocket};
 use crate::config::RpcConfig;
@@ -212,16 +213,27 @@ impl Connection {
         let admitted = match &self.endpoint.access {
             Some(access) => access.admit(authorization.map(str::as_bytes)).await,
             // Without tokens, all programs are local and can get the same information by other means.
-            None => Some((Source::default(), (origin == Origin::Program).then_some(Operator))),
+            None if origin == Origin::Program => Some((Source::default(), TokenRole::Operator)),
+            None => Some((Source::default(), TokenRole::Auditor)),
         };
         let why = "a valid token is required: send the header `authorization: Bearer TOKEN`";
-        let ((source, operator), mut caller) =
+        let ((source, role), mut caller) =
             (admitted.ok_or((StatusCode::UNAUTHORIZED, why))?, Extensions::new());
         if let Some(token) = &source.0 {
             self.unread.set_token(token.clone());
         }
         caller.insert(source);
-        operator.map(|operator| caller.insert(operator));
+        match role {
+            TokenRole::Operator => drop(caller.insert(Operator)),
+            TokenRole::Auditor => {}
+            role => {
+                let api = Api { unread: Some(self.unread.clone()), ..self.endpoint.api.clone() };
+                let unreadable =
+                    |_| (StatusCode::SERVICE_UNAVAILABLE, "this validator cannot read its state");
+                caller
+                    .insert(Methods::from(Restricted::new(api, role).await.map_err(unreadable)?.into_rpc()));
+            }
+        }
         Ok(caller)
     }
 

@@ -6,7 +6,7 @@ use std::time::Instant;
 use wmall_chain_api::{
     Bytes, DiskView, Hex, ProgressView, ProtocolView, RejoinView, ReleaseView, StatusView,
 };
-use wmall_chain_runtime::{reserve, settlement};
+use wmall_chain_runtime::{gov, reserve, rewards, settlement};
 use wmall_ledger::{Reader, encode};
 use wmall_proto::Release;
 
@@ -24,6 +24,7 @@ impl Api {
         let protocol = self.node.ledger.state().with_next_rules(|state| Reader(state).protocol()).ok();
         let (underbacked_assets, overdue_merchants) =
             self.defaults(block_time_ms.max(wmall_runtime::clock::now_ms()));
+        let (seated_offenders, storage_unattested) = self.open_duties();
         let pool = self.node.mempool.len() as u64;
         let Release { version, oldest_level, newest_level } = Release::own();
         StatusView {
@@ -64,6 +65,8 @@ impl Api {
             followers_open: self.node.peers.followers.is_open(),
             underbacked_assets,
             overdue_merchants,
+            seated_offenders,
+            storage_unattested,
             protocol: protocol.map(|(current, next)| ProtocolView {
                 current,
                 next,
@@ -81,6 +84,15 @@ impl Api {
             basket.filter(|held| held.value < held.listing.minted).map(|held| held.listing.asset.0);
         let overdue = settlement::overdue(Reader(&*state), now_ms).into_iter().flatten().take(10);
         (underbacked.collect(), overdue.collect())
+    }
+
+    /// Returns the offenders that keep a seat, and whether the storage rewards lack their reports.
+    fn open_duties(&self) -> (Vec<Hex>, bool) {
+        let state = self.node.ledger.state();
+        let state = Reader(&*state);
+        let keys = state.seats().into_iter().flat_map(|seats| seats.keys);
+        let offenders = keys.filter(|key| state.get(&gov::OFFENDERS, key).is_ok_and(|found| found.is_some()));
+        (offenders.map(Hex).collect(), rewards::is_unattested(state).unwrap_or(false))
     }
 
     fn stalled_since(&self) -> MutexGuard<'_, Option<Instant>> {

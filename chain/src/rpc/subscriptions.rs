@@ -5,7 +5,7 @@ use std::time::Duration;
 use jsonrpsee::core::SubscriptionResult;
 use jsonrpsee::{PendingSubscriptionSink, SubscriptionMessage, SubscriptionSink};
 use serde::Serialize;
-use wmall_chain_api::{PlaceView, Subject};
+use wmall_chain_api::{EntryView, PlaceView, Subject};
 
 use super::unread::Unread;
 use super::{Api, MAX_PER_CALL, unreadable};
@@ -48,8 +48,8 @@ impl Api {
     pub(super) async fn stream_history(
         &self,
         pending: PendingSubscriptionSink,
-        of: Subject,
-        from: PlaceView,
+        (of, from): (Subject, PlaceView),
+        redact: impl Fn(EntryView) -> EntryView + Send + Sync,
     ) -> SubscriptionResult {
         let index = match self.index() {
             Ok(index) => index,
@@ -78,11 +78,12 @@ impl Api {
                 let bytes = page.entries.iter().map(|entry| 2 * entry.transaction.0.len()).sum();
                 let reserve = |unread: &Unread| unread.reserve(bytes).ok_or_else(|| too_slow(next.height));
                 let _held = self.unread.as_deref().filter(|_| bytes > 0).map(reserve).transpose()?;
-                for entry in &page.entries {
-                    self.notify(&sink, entry, entry.place.height).await?;
+                let is_last = page.entries.len() < MAX_PER_CALL;
+                for entry in page.entries.into_iter().map(&redact) {
+                    self.notify(&sink, &entry, entry.place.height).await?;
                 }
                 next = page.next;
-                if page.entries.len() < MAX_PER_CALL {
+                if is_last {
                     break;
                 }
             }

@@ -33,6 +33,8 @@ pub(crate) struct Ledger {
     /// The validator's data directory.
     pub(crate) directory: PathBuf,
     pub(crate) chain: ChainId,
+    /// The encoded genesis.
+    pub(crate) genesis: Vec<u8>,
     /// The consensus parameters at start. Read only the values that never change.
     pub(crate) config: Config,
     /// A light client that trusts the validators of the genesis.
@@ -50,7 +52,7 @@ impl Ledger {
     /// Assembles the ledger, and reads the directory's fork record if there is one.
     pub(crate) fn new(
         directory: &Path,
-        (client, config): (LightClient, Config),
+        (genesis, client, config): (Vec<u8>, LightClient, Config),
         state: LedgerState,
         blocks: BlockLog,
         snapshots: Arc<Snapshots>,
@@ -64,6 +66,7 @@ impl Ledger {
         Ok(Self {
             directory: directory.into(),
             chain: *client.chain(),
+            genesis,
             config,
             client,
             heights: watch::Sender::new(Heights { executed: state.head().sequence.0, stable }),

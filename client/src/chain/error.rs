@@ -112,6 +112,12 @@ impl From<Malformed> for ChainError {
     }
 }
 
+impl From<CallError> for ChainError {
+    fn from(error: CallError) -> Self {
+        failed(error)
+    }
+}
+
 /// Converts a JSON-RPC client error into a [`ChainError`].
 pub(super) fn failed(error: CallError) -> ChainError {
     match error {

@@ -256,6 +256,30 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
             (!names.is_empty()).then(|| format!("a shortfall is overdue at {names:?}"))
         },
     },
+    ChainPromise {
+        code: "OFFENDER_SEATED",
+        severity: Severity::Warning,
+        promise: "The association replaces validators that have equivocated",
+        advice: "the next roll call replaces it if an elected candidate is running; `wmall gov show` lists them",
+        broken: |answers| {
+            let keys = &heard(answers).max_by_key(|s| s.height)?.seated_offenders;
+            let keys = Vec::from_iter(keys.iter().map(|key| wmall_ledger::show_key(&key.0)));
+            (!keys.is_empty()).then(|| {
+                format!("these validators have equivocated and keep their seats: {}", keys.join(", "))
+            })
+        },
+    },
+    ChainPromise {
+        code: "STORAGE_UNATTESTED",
+        severity: Severity::Warning,
+        promise: "Enough attestors report for the storage rewards",
+        advice: "each attestor must keep `wmall node attest` running; `wmall equity show` lists who has reported",
+        broken: |answers| {
+            let is_missing = heard(answers).max_by_key(|s| s.height)?.storage_unattested;
+            is_missing
+                .then(|| "the last storage rewards were not paid, because too few attestors reported".into())
+        },
+    },
 ];
 
 /// Returns the codes of all health findings: the storage cluster's, the ledger's, and the gateways'.

@@ -20,6 +20,7 @@ mod health;
 mod ingest;
 mod lookup;
 mod points;
+mod proof_file;
 mod safety;
 mod send;
 mod settlement;
@@ -30,6 +31,7 @@ mod tables;
 #[cfg(test)]
 mod tests;
 mod witnesses;
+mod wmall;
 
 use std::sync::Mutex;
 use std::time::Duration;
@@ -58,6 +60,7 @@ pub use self::health::{CHAIN_CHECKS, CHAIN_PROMISES, ChainPromise, chain_health,
 pub use self::ingest::IngestedFile;
 pub use self::lookup::TransactionStatus;
 pub use self::points::{RecordError, Recording};
+pub use self::proof_file::{Claim, Proven, verify_proof_file};
 pub use self::safety::{harm_of_deletion, harm_of_membership, harm_of_stop};
 pub use self::send::Acknowledged;
 pub use self::settlement::StatementProof;
@@ -214,6 +217,19 @@ impl ChainClient {
     /// Only the [common errors](ChainClient#errors).
     pub async fn any(&self) -> Result<WsClient, ChainError> {
         self.connect(0).await
+    }
+
+    /// Like [`Self::any`], and prefers a validator that indexes the whole chain and has reached `final_height`.
+    ///
+    /// # Errors
+    ///
+    /// Only the [common errors](ChainClient#errors).
+    pub async fn any_indexed(&self, final_height: u64) -> Result<WsClient, ChainError> {
+        let lacks = |status: &StatusView| {
+            let unindexed = status.first_indexed.map_or(u64::MAX, |first| first.saturating_sub(1));
+            unindexed.saturating_add(final_height.saturating_sub(status.final_height))
+        };
+        self.choose(0, lacks).await
     }
 
     /// Returns the block at `height`, or the latest block for `None`, unverified. [`Self::export`] returns a

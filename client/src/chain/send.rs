@@ -128,7 +128,7 @@ impl ChainClient {
             (false, ChainError::Unreachable("the configuration lists no validators".into()));
         // Validators that rejected the transaction permanently, and those that declined it for any reason.
         let (mut rejecting, mut declining, mut rejection) = (self.witnesses(), self.witnesses(), None);
-        let (mut is_any_busy, mut busy) = (false, None);
+        let (mut is_any_busy, mut busy, mut waits) = (false, None, 0);
         for (tries, validator) in self.validators.iter().cycle().skip(home).enumerate() {
             let left = deadline.saturating_duration_since(Instant::now());
             let is_round_over = tries > 0 && tries % count == 0;
@@ -141,8 +141,8 @@ impl ChainClient {
                 break;
             }
             is_any_busy &= !is_round_over;
-            // Back off exponentially: resending does not help a busy chain.
-            let patience = left.min(FAILOVER_DELAY * (1 << tries.min(4)));
+            // Back off after each wait: resending does not help a busy chain.
+            let patience = left.min(FAILOVER_DELAY * (1 << waits.min(4)));
             let (client, status) = match self.dial_for_sending(validator, tries, patience).await {
                 Ok(dialed) => dialed,
                 Err(why) => {
@@ -154,7 +154,7 @@ impl ChainClient {
             };
             match self.send_by(&client, &bytes, &id, (until, patience)).await {
                 Ok(acknowledged) => return Ok(acknowledged),
-                Err(Failed::Taken) => taken = true,
+                Err(Failed::Taken) => (taken, waits) = (true, waits + 1),
                 Err(Failed::Refused(why, code)) => {
                     rejecting.add(validator, &status);
                     declining.add(validator, &status);
@@ -191,8 +191,9 @@ impl ChainClient {
         // Give the last validator of a round more time, because all of them may be slow.
         let limit = if (tries + 1).is_multiple_of(count) { patience } else { QUICK_CALL_TIMEOUT };
         let (client, status) = self.dial_witness(validator, limit).await?;
-        // A lagging validator would check against stale state, so skip it in the first round.
-        if tries < count && status.is_behind() {
+        // The first round skips lagging validators, which would check against stale state. It also skips followers
+        // while other nodes remain, since a node that has just lost its seat can no longer relay.
+        if tries < count && status.is_behind() || tries + 1 < count && status.seat.is_none() {
             return Err(ChainError::Refused(format!("{validator} is lagging behind the other validators")));
         }
         Ok((client, status))

@@ -11,7 +11,8 @@ use jsonrpsee_ws_client::WsClient;
 use wmall_base::{clock, random};
 use wmall_chain_api::{Bytes, ChainApiClient, KeyFile};
 use wmall_ledger::{
-    Account, Body, CertifiedCheckpoint, MAX_VALID_MS, Signed, Transaction, Unsigned, council, decode, encode,
+    Account, AccountId, Body, CertifiedCheckpoint, MAX_VALID_MS, Signed, Transaction, Unsigned, council,
+    decode, encode,
 };
 use wmall_rbft::PublicKey;
 
@@ -114,6 +115,62 @@ impl ChainClient {
         let until = unique_time(chain_time(&client).await? + MAX_VALID_MS - VALID_MS - SLOTS);
         let unsigned = Unsigned::new(&self.genesis.id(), council(), nonce, until, body);
         Ok(Transaction { unsigned: Unsigned { signatures, lane, ..unsigned }, signatures: Vec::new() })
+    }
+
+    /// Drafts an unsigned transaction of `sender` that needs several signatures: those of the sender's keys, and for a swap
+    /// those of `other`. It stays valid for almost a day. It uses the nonce lane that [`Self::execute`] leaves alone, so of
+    /// an account's open drafts only the first to be submitted can execute.
+    ///
+    /// # Errors
+    ///
+    /// Only the [common errors](ChainClient#errors).
+    pub async fn draft_shared(
+        &self,
+        sender: AccountId,
+        other: Option<AccountId>,
+        body: Body,
+    ) -> Result<Transaction, ChainError> {
+        const LANE: u8 = 15;
+        const NEW_KEYS: u64 = 8;
+        let mut signatures = 0u8;
+        for account in [sender].into_iter().chain(other) {
+            let known = self.entry(self.any().await?, &account, None).await?.0;
+            signatures +=
+                known.map(|bytes| decode::<Account>(&bytes)).transpose()?.map_or(1, |known| known.keys().1);
+        }
+        let (client, fees) = (self.any().await?, self.parameters().await?.fees);
+        let nonces = client.account(sender.into(), None).await.map_err(failed)?.nonces;
+        let until = unique_time(chain_time(&client).await? + MAX_VALID_MS - VALID_MS - SLOTS);
+        let unsigned = Unsigned::new(
+            &self.genesis.id(),
+            sender,
+            nonces.get(usize::from(LANE)).copied().unwrap_or(0),
+            until,
+            body,
+        );
+        // The other signers' keys may be unknown, so the fee cannot be simulated.
+        let bytes = (encode(&unsigned).len() + size_of::<Signed>() * usize::from(signatures)) as u64;
+        let parts = [(fees.base, 1), (fees.per_byte, bytes), (fees.per_leaf, NEW_KEYS)];
+        let max_fee = parts
+            .iter()
+            .fold(0u64, |sum, (price, count)| sum.saturating_add(price.saturating_mul(2 * count)));
+        Ok(Transaction {
+            unsigned: Unsigned { signatures, lane: LANE, max_fee, ..unsigned },
+            signatures: Vec::new(),
+        })
+    }
+
+    /// Returns the keys that may sign for an account, proven, or `None` if it has never sent a transaction.
+    ///
+    /// # Errors
+    ///
+    /// Only the [common errors](ChainClient#errors).
+    pub async fn keys_of(&self, account: &AccountId) -> Result<Option<Vec<PublicKey>>, ChainError> {
+        let (account, _) = self.entry(self.any().await?, account, None).await?;
+        Ok(account
+            .map(|bytes| decode::<Account>(&bytes))
+            .transpose()?
+            .map(|account| account.keys().0.to_vec()))
     }
 
     /// Returns the council's current keys and how many of them must sign, proven.

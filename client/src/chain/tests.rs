@@ -131,6 +131,8 @@ fn each_condition_of_a_validator_has_a_finding() {
         (found(|s| s.followers_open = true), "FOLLOWERS_OPEN"),
         (found(|s| (s.height, s.underbacked_assets) = (s.height + 1, vec![2])), "POINT_UNDERBACKED"),
         (found(|s| (s.height, s.overdue_merchants) = (s.height + 1, vec!["Tea".into()])), "DEPOSIT_OVERDUE"),
+        (found(|s| (s.height, s.seated_offenders) = (s.height + 1, vec![s.key])), "OFFENDER_SEATED"),
+        (found(|s| (s.height, s.storage_unattested) = (s.height + 1, true)), "STORAGE_UNATTESTED"),
         (found(|s| s.stalled_ms = 31_000), "CHAIN_STOPPED: transactions have been pending"),
     ] {
         assert!(found.contains(expected), "{found:?} lacks {expected:?}");

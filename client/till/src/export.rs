@@ -164,7 +164,10 @@ impl Export {
             if totals.rows > MAX_ROWS {
                 return Err(invalid(line, format!("the file has more than {MAX_ROWS} rows"), "split it"));
             }
-            match member_number(&member).map_err(bad_row)? {
+            // The row of totals below a spreadsheet may also sum the member column.
+            let is_total = ["total", "totals", "subtotal", "grand total", "sum"]
+                .contains(&text.trim().trim_end_matches(':').to_lowercase().as_str());
+            match if is_total { None } else { member_number(&member).map_err(bad_row)? } {
                 None => totals.without_member += 1,
                 Some(member) => {
                     let reference = reference(&text).map_err(bad_row)?.into();

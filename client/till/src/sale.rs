@@ -1,5 +1,7 @@
 //! Turns a sale into an entry of the ledger.
 
+use std::sync::Arc;
+
 use wmall_chain_api::{KeyFile, MemberSecret};
 use wmall_chain_runtime::payments::MAX_REFERENCE;
 use wmall_chain_runtime::points::{Change, Customer, Entry, MemberId, Program};
@@ -51,7 +53,7 @@ pub(crate) fn reference(text: &str) -> Result<&str, String> {
 /// The means to record a merchant's sales.
 pub struct Till {
     /// The connection to the ledger.
-    pub chain: ChainClient,
+    pub chain: Arc<ChainClient>,
     /// The key of the merchant, or of its till staff.
     pub key: KeyFile,
     /// The merchant's points.

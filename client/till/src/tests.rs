@@ -51,6 +51,10 @@ fn ordinary_variations_give_the_same_totals() {
         read(format!("{CLEAN}R1,1001,1234.5\n").as_bytes(), None),
         Ok(Totals { rows: 5, duplicates: 1, ..TOTALS })
     );
+    assert_eq!(
+        read(format!("{}\nTotal,3004,1232.50", CLEAN.trim_end()).as_bytes(), None),
+        Ok(Totals { rows: 5, without_member: 2, ..TOTALS })
+    );
 }
 
 #[test]

@@ -81,7 +81,11 @@ pub(crate) fn write_chain(
         assets: vec![points],
         ..ChainFile::new(wmall_runtime::clock::now_ms(), council, archive)
     };
-    files.create_with(&chain, &crate::merchants::sections(settings)).map_err(failed)?;
+    let mut sections = crate::merchants::sections(settings);
+    if settings.equity {
+        crate::equity::add_parameters(&mut sections);
+    }
+    files.create_with(&chain, &sections).map_err(failed)?;
     for (node, rpc) in validators(nodes) {
         let path = layout.config(&node.name, &node.kind);
         let folder = layout.node(&node.name);

@@ -41,6 +41,8 @@ pub struct UpOptions {
     pub validators: u32,
     /// Number of gateways: at most 8.
     pub gateways: u32,
+    /// Whether to start the chain's explorer.
+    pub explorer: bool,
     /// Number of zones to spread the data nodes over. `None` gives each node its own zone.
     pub zones: Option<u32>,
     /// Settings that the nodes share.
@@ -63,8 +65,9 @@ impl Default for UpOptions {
             data: 5,
             validators: 0,
             gateways: 0,
+            explorer: false,
             zones: None,
-            settings: Settings { max_bytes: 8 << 30, ..Settings::default() },
+            settings: Settings { max_bytes: 8 << 30, dashboard_downloads: true, ..Settings::default() },
             schemes: Vec::new(),
             pg_bits: wmall_proto::pg::DEFAULT_PG_BITS,
             ip: Ipv4Addr::LOCALHOST.into(),
@@ -216,7 +219,7 @@ impl Devnet {
         }
         if wipe && matches!(node.kind, NodeKind::Validator { .. }) {
             crate::chain::wipe(&self.layout, &node.name, &config)?;
-        } else if wipe && node.kind != NodeKind::Gateway {
+        } else if wipe && matches!(node.kind, NodeKind::DataNode { .. }) {
             let disk = self.layout.node(&node.name).join("disk-1");
             fs::remove_dir_all(&disk).map_err(at(&disk))?;
             let loaded = wmall_data_node::Config::load(&config);
@@ -236,7 +239,10 @@ impl Devnet {
         let members = store.status().await?.members;
         let ids = self.state.nodes.iter().filter_map(|n| match n.kind {
             NodeKind::MetadataNode { id, .. } => Some(id),
-            NodeKind::DataNode { .. } | NodeKind::Validator { .. } | NodeKind::Gateway => None,
+            NodeKind::DataNode { .. }
+            | NodeKind::Validator { .. }
+            | NodeKind::Gateway
+            | NodeKind::Explorer => None,
         });
         let id = ids.chain(members.iter().map(|m| m.id)).max().unwrap_or(0) + 1;
         if let Some(old) = members.iter().find(|m| m.name == node.name.as_str()) {
@@ -298,6 +304,7 @@ impl Devnet {
             }
         }
         let _ = fs::remove_file(root.join(crate::gateway::ENV_FILE));
+        let _ = fs::remove_file(root.join(crate::explorer::URL_FILE));
         let _ = fs::remove_file(self.layout.client());
         lock.remove();
         // Remove the directory only if it is empty: any remaining files belong to the user.
@@ -344,6 +351,7 @@ impl Devnet {
             binary: &self.binary,
             command: node.kind.command(),
             config: self.layout.config(&node.name, &node.kind),
+            options: crate::explorer::options(&self.layout, &node),
             log: self.layout.log(&node.name),
             tied: !self.detach,
         };
@@ -381,15 +389,18 @@ impl Devnet {
             make_archive(&store, &self.layout, &self.state.nodes).await?;
         }
         for i in 0..self.state.nodes.len() {
-            if self.state.nodes[i].kind == NodeKind::Gateway {
+            if matches!(self.state.nodes[i].kind, NodeKind::Gateway | NodeKind::Explorer) {
                 self.wait_started(i)?;
             }
         }
+        crate::explorer::write_url(&self.layout, &self.state.nodes)?;
         crate::gateway::write_env(&store, &self.layout, &self.state.nodes).await?;
         store.close().await;
         let active = wait_until_active(&self.layout.client(), deadline).await;
         active.map_err(|what| self.not_ready(what))?;
-        crate::merchants::set_up(&self.layout, options.settings.merchants).await
+        let Settings { merchants, equity, .. } = options.settings;
+        crate::merchants::set_up(&self.layout, merchants).await?;
+        if equity { crate::equity::set_up(&self.layout, merchants).await } else { Ok(()) }
     }
 
     /// Fails if a node's process has exited during startup, since it will not restart by itself.
@@ -472,6 +483,12 @@ pub(crate) fn plan(options: &UpOptions) -> Result<Vec<NodePlan>, DevnetError> {
     if settlement_period.is_some_and(|period| !(10..=30 * 86_400).contains(&period.as_secs())) {
         return Err(DevnetError::Plan("a devnet's settlement period is between 10 s and 30 days".into()));
     }
+    if options.settings.equity && (merchants == 0 || protocol < 3) {
+        return Err(DevnetError::Plan("WMALL needs protocol 3 and merchants; add --merchants 2".into()));
+    }
+    if options.explorer && options.validators == 0 {
+        return Err(DevnetError::Plan("the explorer needs a chain; add --validators 4".into()));
+    }
     if options.gateways > 8 {
         return Err(DevnetError::Plan("a devnet can have at most 8 gateways".into()));
     }
@@ -521,6 +538,14 @@ pub(crate) fn plan(options: &UpOptions) -> Result<Vec<NodePlan>, DevnetError> {
             ops: Some(ops),
         });
     }
+    if options.explorer {
+        plans.push(NodePlan {
+            name: name("explorer", 1)?,
+            kind: NodeKind::Explorer,
+            address: port()?.into(),
+            ops: None,
+        });
+    }
     Ok(plans)
 }
 
@@ -538,6 +563,6 @@ pub(crate) fn init_node(layout: &Layout, plan: &NodePlan) -> Result<(), DevnetEr
             wmall_data_node::init(&config, false).map(|_| ()).map_err(|e| failed(&e))
         }
         // A validator was already initialized when its key was generated for the genesis.
-        NodeKind::Validator { .. } | NodeKind::Gateway => Ok(()),
+        NodeKind::Validator { .. } | NodeKind::Gateway | NodeKind::Explorer => Ok(()),
     }
 }

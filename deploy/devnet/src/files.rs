@@ -45,6 +45,16 @@ pub fn write_cluster(root: &Path, nodes: &[NodePlan], settings: &Settings) -> Re
                     (node.ops.map(OpsConfig::at), !raw.listen.ip().is_loopback());
                 write(&config, raw.to_text())?;
             }
+            NodeKind::Explorer => {
+                fs::create_dir_all(layout.node(&node.name)).map_err(at(&config))?;
+                let client =
+                    wmall_client::ClientConfig::new("../../identities/admin".into(), addresses(&metadata));
+                write(
+                    &config,
+                    wmall_client::ClientConfig { chain: chain_config(nodes, "../../genesis"), ..client }
+                        .to_text(),
+                )?;
+            }
             NodeKind::MetadataNode { .. } => {
                 issue(Role::Metadata)?;
                 let (certificate, key) = issuer.to_pem();
@@ -52,6 +62,7 @@ pub fn write_cluster(root: &Path, nodes: &[NodePlan], settings: &Settings) -> Re
                 let mut raw = metadata_config(node, &metadata, settings);
                 if let Some(dashboard) = &mut raw.dashboard {
                     dashboard.chain = chain_config(nodes, "../../genesis");
+                    dashboard.store = settings.dashboard_downloads.then(|| "../../client.toml".into());
                 }
                 write(&config, raw.to_text())?;
             }
@@ -81,13 +92,17 @@ fn metadata_config(
         NodeKind::MetadataNode { id, .. } => {
             Some(wmall_metadata_node::MemberEntry { id, name: n.name.clone(), address: n.address.clone() })
         }
-        NodeKind::DataNode { .. } | NodeKind::Validator { .. } | NodeKind::Gateway => None,
+        NodeKind::DataNode { .. } | NodeKind::Validator { .. } | NodeKind::Gateway | NodeKind::Explorer => {
+            None
+        }
     };
     let members = metadata.iter().filter_map(member).collect();
     let life_ms = settings.certificate_life.as_millis() as u64;
     let (join, dashboard) = match &node.kind {
         NodeKind::MetadataNode { join, dashboard, .. } => (Some(join), *dashboard),
-        NodeKind::DataNode { .. } | NodeKind::Validator { .. } | NodeKind::Gateway => (None, None),
+        NodeKind::DataNode { .. } | NodeKind::Validator { .. } | NodeKind::Gateway | NodeKind::Explorer => {
+            (None, None)
+        }
     };
     let defaults = wmall_metadata_node::RawConfig::new(node.name.clone(), node.address.to_bind(), members);
     // User certificates keep their longer default validity, unless a custom validity period was requested.
@@ -237,7 +252,13 @@ mod tests {
             (address(), address(), ops(), addresses(&metadata));
         one.first_feature_level = Some(1);
         let chain = || toml::from_str("validators = []\ngenesis = 'x'").ok();
-        one.dashboard = Some(DashboardConfig { listen, url: Some("x".into()), tls: tls(), chain: chain() });
+        one.dashboard = Some(DashboardConfig {
+            listen,
+            url: Some("x".into()),
+            tls: tls(),
+            chain: chain(),
+            store: Some("x".into()),
+        });
         one.backup = toml::from_str("dir = 'x'").ok();
         let mut other = data_config(&plans[1], &"z".parse().unwrap(), &metadata, &settings);
         (other.advertise, other.ops) = (address(), ops());

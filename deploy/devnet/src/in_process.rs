@@ -105,7 +105,9 @@ fn run_node(
                 ran.map_err(|e| format!("{name}: {e}"))
             });
         }
-        NodeKind::Gateway => return Err(DevnetError::Plan("a gateway needs a process of its own".into())),
+        NodeKind::Gateway | NodeKind::Explorer => {
+            return Err(DevnetError::Plan(format!("{} needs a process of its own", plan.name)));
+        }
         NodeKind::DataNode { .. } => {
             let config = wmall_data_node::Config::load(&path);
             let config = config.map_err(|e| DevnetError::Node(e.to_string()))?;

@@ -37,6 +37,8 @@ pub enum NodeKind {
     },
     /// An S3 and HTTP gateway, which serves at the node's address.
     Gateway,
+    /// The chain's explorer, which serves at the node's address.
+    Explorer,
 }
 
 impl NodeKind {
@@ -47,6 +49,7 @@ impl NodeKind {
             Self::DataNode { .. } => "data-node",
             Self::Validator { .. } => "validator",
             Self::Gateway => "gateway",
+            Self::Explorer => "explorer",
         }
     }
 }

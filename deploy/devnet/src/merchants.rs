@@ -58,6 +58,18 @@ pub(crate) async fn act(chain: &ChainClient, key: &KeyFile, body: Body) -> Resul
     succeeded(chain.act(key, body).await.map_err(failed)?)
 }
 
+/// Executes a decision of a council that has one key.
+pub(crate) async fn decide(
+    chain: &ChainClient,
+    council: &KeyFile,
+    body: Body,
+    lane: u8,
+) -> Result<(), DevnetError> {
+    let mut decision = chain.draft_in_lane(body, lane).await.map_err(failed)?;
+    council.add_to(&mut decision);
+    succeeded(chain.send(&decision).await.map_err(failed)?)
+}
+
 /// Creates POINT, a gateway, an arbiter and `count` merchants, and saves their keys under `accounts`.
 pub(crate) async fn set_up(layout: &Layout, count: u8) -> Result<(), DevnetError> {
     if count == 0 {
@@ -85,9 +97,7 @@ pub(crate) async fn set_up(layout: &Layout, count: u8) -> Result<(), DevnetError
     decisions.extend(shops.iter().map(|(key, (name, ..))| admit(key, name, Role::Merchant)));
     // Each decision has its own nonce lane, so a validator that lags cannot report a stale nonce.
     for (lane, body) in (1..MAX_LANES as u8).zip(decisions) {
-        let mut decision = chain.draft_in_lane(body, lane).await.map_err(failed)?;
-        council.add_to(&mut decision);
-        succeeded(chain.send(&decision).await.map_err(failed)?)?;
+        decide(&chain, &council, body, lane).await?;
     }
     for (key, (name, symbol, price)) in shops {
         let (merchant, fingerprint) = (key.account(), MemberSecret::of(&key).fingerprint());

@@ -15,6 +15,7 @@ pub(crate) struct Launch<'a> {
     pub(crate) binary: &'a Path,
     pub(crate) command: &'a str,
     pub(crate) config: PathBuf,
+    pub(crate) options: Vec<String>,
     pub(crate) log: PathBuf,
     /// Whether the process exits when its parent does.
     pub(crate) tied: bool,
@@ -30,7 +31,7 @@ impl Launch<'_> {
         let log = File::options().create(true).append(true).open(&self.log).map_err(at(&self.log))?;
         let errors = log.try_clone().map_err(at(&self.log))?;
         let mut command = Command::new(self.binary);
-        command.arg(self.command).arg("run").arg("--config").arg(&self.config);
+        command.arg(self.command).arg("run").arg("--config").arg(&self.config).args(&self.options);
         if self.tied {
             command.arg("--exit-with-parent").stdin(Stdio::piped());
         } else {

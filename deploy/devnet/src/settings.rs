@@ -38,6 +38,10 @@ pub struct Settings {
     pub merchants: u8,
     /// Length of a settlement period and of its dispute window; `None` for the chain's defaults.
     pub settlement_period: Option<Duration>,
+    /// Whether to create and list WMALL, with periods of seconds instead of days.
+    pub equity: bool,
+    /// Whether dashboards download objects with the cluster's `client.toml`, which must stay on their machine.
+    pub dashboard_downloads: bool,
 }
 
 impl Default for Settings {
@@ -57,6 +61,8 @@ impl Default for Settings {
             protocol: wmall_ledger::NEWEST_PROTOCOL,
             merchants: 0,
             settlement_period: None,
+            equity: false,
+            dashboard_downloads: false,
         }
     }
 }

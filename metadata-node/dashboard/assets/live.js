@@ -1,10 +1,11 @@
 "use strict";
 // Replaces the sections that have changed, and says so when no news come.
-const main = document.querySelector("main[data-live]");
+const main = document.querySelector("main[data-live], main[data-poll]");
 const silence = document.getElementById("silence");
 // News come every few seconds. A node that is frozen or cut off closes no connection.
 const SILENT_AFTER_MS = 10_000;
 const FOCUSABLE = "a[href], [tabindex]";
+const POLL_MS = 2_000;
 let heard = new Date();
 
 function showSilence(isSilent) {
@@ -26,19 +27,40 @@ function replace(shown, section) {
   });
 }
 
-if (main) {
+function show(html) {
+  heard = new Date();
+  showSilence(false);
+  const news = new DOMParser().parseFromString(html, "text/html");
+  for (const section of news.querySelectorAll("section[id], [data-part]")) {
+    const shown = document.getElementById(section.id);
+    if (shown && !shown.isEqualNode(section)) replace(shown, section);
+  }
+  return news;
+}
+
+// Fetches the page again, for as long as it asks for that.
+async function poll() {
+  try {
+    if (!document.hidden) {
+      const response = await fetch(location.href, { signal: AbortSignal.timeout(SILENT_AFTER_MS) });
+      if (!response.ok) throw new Error(response.statusText);
+      if (!show(await response.text()).querySelector("main[data-poll]")) return;
+    }
+  } catch {
+    showSilence(true);
+  }
+  setTimeout(poll, POLL_MS);
+}
+
+if (main?.dataset.live) {
   const source = new EventSource(main.dataset.live);
   let timer = setTimeout(showSilence, SILENT_AFTER_MS, true);
   source.onerror = () => showSilence(true);
   source.onmessage = (event) => {
-    heard = new Date();
-    showSilence(false);
     clearTimeout(timer);
     timer = setTimeout(showSilence, SILENT_AFTER_MS, true);
-    const news = new DOMParser().parseFromString(event.data, "text/html");
-    for (const section of news.querySelectorAll("section[id]")) {
-      const shown = document.getElementById(section.id);
-      if (shown && !shown.isEqualNode(section)) replace(shown, section);
-    }
+    show(event.data);
   };
+} else if (main) {
+  setTimeout(poll, POLL_MS);
 }

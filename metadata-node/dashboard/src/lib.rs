@@ -1,6 +1,7 @@
-//! Renders the dashboard's HTML pages from the same values that the CLI prints.
+//! Renders the dashboard's HTML pages from the same values that the CLI prints, and the [`Document`]s of the explorer
+//! and the wallet in the same style.
 //!
-//! The pages are read-only: where action is needed, they show the command to run. They work without
+//! The dashboard's pages are read-only: where action is needed, they show the command to run. They work without
 //! JavaScript; with it, changed sections are updated live. Sockets, sessions and data collection are in
 //! `metadata-node/src/dashboard/`.
 
@@ -8,11 +9,15 @@
 
 mod chain;
 mod chart;
+mod document;
 mod file;
+mod form;
 mod message;
 mod node;
 mod objects;
 mod overview;
+mod plot;
+mod traffic;
 mod words;
 
 #[cfg(test)]
@@ -22,11 +27,16 @@ use askama::Template;
 use wmall_proto::status::ClusterStatus;
 
 pub use chain::{BlockFacts, Validator, ValidatorAnswer, block_page};
+pub use document::{Block, Cell, Document, Frame};
 pub use file::{FileFacts, file_page};
+pub use form::{Field, Form};
 pub use message::message_page;
 pub use node::node_page;
 pub use objects::{bucket_page, buckets_page};
 pub use overview::{Overview, overview_page, overview_sections};
+pub use plot::{Plot, Shape};
+pub use traffic::{TRAFFIC_SPAN_MS, Traffic};
+pub use words::at as show_time;
 
 /// The style sheet, served at [`STYLE_PATH`].
 pub const STYLE: &str = include_str!("../assets/style.css");

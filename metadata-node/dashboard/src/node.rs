@@ -13,6 +13,7 @@ pub(crate) struct NodeRow {
     pub(crate) class: &'static str,
     pub(crate) address: String,
     pub(crate) used: String,
+    pub(crate) preallocated: String,
     pub(crate) missing: u64,
 }
 
@@ -21,6 +22,7 @@ struct DiskRow {
     state: &'static str,
     weight: u32,
     used: String,
+    preallocated: String,
     slots: u64,
     pieces: u64,
     missing: u64,
@@ -39,6 +41,11 @@ struct Page<'a> {
     disks: Vec<DiskRow>,
 }
 
+/// Returns the bytes of a disk's segment files that hold no live piece.
+fn preallocated(disk: &DiskStatus) -> u64 {
+    disk.segment_bytes.saturating_sub(disk.used_bytes)
+}
+
 pub(crate) fn node_row(node: &NodeStatus) -> NodeRow {
     let (icon, class) = match node.state {
         NodeState::Up => ("●", "stable"),
@@ -55,9 +62,10 @@ pub(crate) fn node_row(node: &NodeStatus) -> NodeRow {
         address: node.address.to_string(),
         used: format!(
             "{} of {}",
-            words::bytes(node.sum(|disk| disk.segment_bytes)),
+            words::bytes(node.sum(|disk| disk.used_bytes)),
             words::bytes(node.sum(|disk| disk.capacity_bytes))
         ),
+        preallocated: words::bytes(node.sum(preallocated)),
         missing: node.sum(|disk| disk.tickets),
     }
 }
@@ -74,7 +82,8 @@ fn disk_row(disk: &DiskStatus) -> DiskRow {
         name: disk.name.clone(),
         state,
         weight: disk.weight,
-        used: format!("{} of {}", words::bytes(disk.segment_bytes), words::bytes(disk.capacity_bytes)),
+        used: format!("{} of {}", words::bytes(disk.used_bytes), words::bytes(disk.capacity_bytes)),
+        preallocated: words::bytes(preallocated(disk)),
         slots: disk.slots,
         pieces: disk.pieces,
         missing: disk.tickets,

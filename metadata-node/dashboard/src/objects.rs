@@ -13,6 +13,7 @@ struct Buckets<'a> {
     title: &'static str,
     head: Head<'a>,
     buckets: Vec<(String, u64, String, String)>,
+    more: bool,
 }
 
 struct ObjectRow {
@@ -28,12 +29,14 @@ struct Objects<'a> {
     title: String,
     head: Head<'a>,
     objects: Vec<ObjectRow>,
-    /// Percent-encoded last name on this page, if another page follows.
+    prefix: &'a str,
+    can_download: bool,
+    /// The last name on this page, if another page follows.
     next: Option<String>,
 }
 
-/// Renders the list of all buckets.
-pub fn buckets_page(head: Head<'_>, buckets: &[Bucket]) -> String {
+/// Renders one page of the buckets. `more` indicates that another page follows.
+pub fn buckets_page(head: Head<'_>, buckets: &[Bucket], more: bool) -> String {
     let row = |bucket: &Bucket| {
         let retention = match bucket.rules.retention_ms {
             0 => "none".into(),
@@ -42,18 +45,29 @@ pub fn buckets_page(head: Head<'_>, buckets: &[Bucket]) -> String {
         };
         (bucket.name.to_string(), bucket.objects, words::bytes(bucket.bytes), retention)
     };
-    render(&Buckets { title: "Buckets", head, buckets: buckets.iter().map(row).collect() })
+    render(&Buckets { title: "Buckets", head, more, buckets: buckets.iter().map(row).collect() })
 }
 
-/// Renders one page of a bucket's objects. `more` indicates that another page follows.
-pub fn bucket_page(head: Head<'_>, bucket: &BucketName, objects: &[ObjectEntry], more: bool) -> String {
+/// Renders one page of a bucket's objects whose names start with `prefix`. `more` indicates that another page follows.
+pub fn bucket_page(
+    head: Head<'_>,
+    (bucket, prefix): (&BucketName, &str),
+    (objects, more): (&[ObjectEntry], bool),
+    can_download: bool,
+) -> String {
     let row = |entry: &ObjectEntry| ObjectRow {
         name: entry.name.to_string(),
         size: words::bytes(entry.record.size),
         modified: words::at(entry.record.modified_ms),
         file: entry.record.file.to_string(),
     };
-    let last = objects.last().filter(|_| more).map(|entry| entry.name.to_string());
-    let next = last.map(|name| name.bytes().map(|byte| format!("%{byte:02x}")).collect());
-    render(&Objects { title: bucket.to_string(), head, objects: objects.iter().map(row).collect(), next })
+    let next = objects.last().filter(|_| more).map(|entry| entry.name.to_string());
+    render(&Objects {
+        title: bucket.to_string(),
+        head,
+        objects: objects.iter().map(row).collect(),
+        prefix,
+        can_download,
+        next,
+    })
 }

@@ -12,6 +12,7 @@ use wmall_proto::status::{ClusterStatus, MemberStatus, NodeStatus};
 use crate::chain::{ChainSection, Validator};
 use crate::chart::Chart;
 use crate::node::{NodeRow, node_row};
+use crate::traffic::{Traffic, charts};
 use crate::{Head, Sample, render, words};
 
 /// Window over which the repair rate is measured, in milliseconds.
@@ -24,6 +25,8 @@ pub struct Overview<'a> {
     pub head: Head<'a>,
     /// Samples of the last 24 hours, oldest first.
     pub samples: &'a [Sample],
+    /// Readings of the last hour, oldest first.
+    pub traffic: &'a [Traffic],
     /// Recent events, newest first.
     pub events: &'a [Event],
     /// Jobs in progress.
@@ -79,6 +82,7 @@ struct Sections {
     ratio: String,
     level: &'static str,
     chart: Chart,
+    traffic: [String; 4],
     needed: String,
     total: String,
     outlook: String,
@@ -135,6 +139,7 @@ pub fn overview_sections(overview: &Overview<'_>) -> String {
         ratio: words::ratio(capacity.ratio_ppm),
         level: capacity.level.as_str(),
         chart: Chart::new(overview.samples, (capacity, status.forecast.as_ref()), status.now_ms),
+        traffic: charts(overview.traffic, status.now_ms),
         needed: words::bytes(capacity.needed_bytes),
         total: words::bytes(capacity.total_bytes),
         outlook: outlook(status),

@@ -28,7 +28,15 @@ fn status() -> ClusterStatus {
 
 fn page(status: &ClusterStatus, samples: &[Sample], age_ms: u64) -> String {
     let head = Head { member: "metadata-1", user: "admin eve", status, age_ms };
-    overview_page(&Overview { head, samples, events: &[], jobs: &[], other_findings: &[], validators: None })
+    overview_page(&Overview {
+        head,
+        samples,
+        events: &[],
+        jobs: &[],
+        other_findings: &[],
+        traffic: &[],
+        validators: None,
+    })
 }
 
 #[test]
@@ -103,6 +111,7 @@ fn validators_are_shown_with_their_seats_and_the_silent_ones_too() {
             events: &[],
             jobs: &[],
             other_findings: &[],
+            traffic: &[],
             validators,
         })
     };
@@ -112,4 +121,46 @@ fn validators_are_shown_with_their_seats_and_the_silent_ones_too() {
     }
     assert!(show(Some(&[])).contains("have not answered yet"));
     assert!(!show(None).contains("id=\"validators\""));
+}
+
+#[test]
+fn throughput_and_latency_follow_from_two_readings() {
+    let first =
+        Traffic { at_ms: NOW - 10_000, stored_bytes: 0, slowest_disk_ms: 0, requests: 5, request_micros: 9 };
+    let second = Traffic {
+        at_ms: NOW,
+        stored_bytes: 25 << 20,
+        slowest_disk_ms: 7,
+        requests: 45,
+        request_micros: 120_009,
+    };
+    let charts = traffic::charts(&[first, second], NOW);
+    for (chart, value) in charts.iter().zip(["2.5 MiB/s", "4 per second", "3 ms", "7 ms"]) {
+        assert!(chart.contains(&format!("latest value {value}")), "{value}: {chart}");
+    }
+}
+
+#[test]
+fn a_document_escapes_every_text_and_has_the_same_values_as_json() {
+    let evil = "\"><script>x</script>";
+    let cell = || Cell::text(evil).link(evil);
+    let fields =
+        [Field::new("textarea", "a", "A").value(evil), Field::select("b", "B", [(evil, evil)]).value(evil)];
+    let blocks = [
+        Block::Facts(vec![("name", cell())]),
+        Block::table(("rows", ""), ["memo"], [[cell()]]),
+        Block::Notice(evil.into()),
+        Block::Code("code", evil.into()),
+        Block::Form(Form::post(evil, fields, "Go")),
+        Block::Chart(Plot {
+            key: "chart",
+            unit: evil.into(),
+            shape: Shape::Days,
+            span_ms: (0, 0),
+            series: vec![],
+        }),
+    ];
+    let document = Document::new(evil).section(evil, blocks);
+    assert!(!document.html(&Frame { footer: evil.into(), ..Frame::default() }).contains("<script"));
+    assert_eq!([&document.json()["name"], &document.json()["rows"][0]["memo"]], [evil, evil]);
 }

@@ -22,7 +22,7 @@ pub(crate) fn count(number: u64, what: &str) -> String {
 }
 
 /// Formats milliseconds since the Unix epoch in UTC, as `2026-12-23 12:50:00`.
-pub(crate) fn at(ms: u64) -> String {
+pub fn at(ms: u64) -> String {
     let time = OffsetDateTime::from_unix_timestamp((ms / 1000) as i64).ok();
     let format = format_description!("[year]-[month]-[day] [hour]:[minute]:[second]");
     time.and_then(|time| time.format(format).ok()).unwrap_or_else(|| "never".into())

@@ -9,12 +9,13 @@
 //! then reconnects.
 
 mod chain;
+mod download;
 mod pages;
 mod sessions;
 mod watch;
 
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,6 +23,7 @@ use serde::{Deserialize, Serialize};
 use wmall_client::{ChainConfig, ChainError};
 use wmall_proto::health::Finding;
 use wmall_proto::ids::ClusterId;
+use wmall_proto::rpc::CallKind;
 use wmall_proto::{ErrorCode, RpcError};
 use wmall_runtime::tls::TlsFiles;
 use wmall_runtime::{Bounded, Caller, Shutdown};
@@ -49,18 +51,21 @@ pub struct DashboardConfig {
     pub tls: Option<TlsFiles>,
     /// The chain whose validators and blocks are shown. Same format as in a client configuration.
     pub chain: Option<ChainConfig>,
+    /// The `client.toml` of a user that may read buckets. Without it, the dashboard offers no downloads.
+    pub store: Option<PathBuf>,
 }
 
 impl DashboardConfig {
     /// Returns the configuration of a dashboard without TLS, for browsers on this machine.
     pub fn at(listen: SocketAddr) -> Self {
-        Self { listen, url: None, tls: None, chain: None }
+        Self { listen, url: None, tls: None, chain: None, store: None }
     }
 
     /// Resolves relative paths against the directory of the configuration file `file`.
     pub(crate) fn beside(&mut self, file: &Path) {
         self.tls.iter_mut().for_each(|tls| tls.beside(file));
         self.chain.iter_mut().for_each(|chain| chain.resolve(file));
+        self.store.iter_mut().for_each(|store| wmall_runtime::config::beside(file, store));
     }
 
     /// Rejects a configuration that would send sign-in links and cookies over the network unencrypted.
@@ -132,6 +137,14 @@ impl Dashboard {
             }
         });
         Ok(())
+    }
+
+    /// Counts a request that took this long, if it is a client's read or write.
+    pub(crate) fn count(&self, kind: CallKind, took: Duration) {
+        use CallKind::{ActFor, Commit, Name, Read, Resolve, WriteBatch};
+        if matches!(kind, ActFor | Commit | Name | Read | Resolve | WriteBatch) {
+            self.watch.count(took);
+        }
     }
 
     /// Returns the chain's health findings, or `None` if no chain is configured.

@@ -36,9 +36,9 @@ const EVENTS: u32 = 20;
 const PAGE: u32 = 100;
 /// Number of chunks per page of a file's details.
 const CHUNKS: usize = 100;
-/// Content security policy: no external resources, inline scripts, forms or framing.
+/// Content security policy: no external resources, inline scripts or framing.
 const POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; img-src data:; \
-                      frame-ancestors 'none'; base-uri 'none'; form-action 'none'";
+                      frame-ancestors 'none'; base-uri 'none'; form-action 'self'";
 
 type Shared = State<Arc<Dashboard>>;
 /// A rendered page, or an error page.
@@ -77,6 +77,7 @@ pub(super) fn router(dashboard: Arc<Dashboard>) -> axum::Router {
         .route("/nodes/{name}", get(node))
         .route("/buckets", get(buckets))
         .route("/buckets/{name}", get(bucket))
+        .route("/buckets/{name}/download", get(download))
         .route("/files/{id}", get(file))
         .route("/blocks/{height}", get(block))
         .route("/login", get(login))
@@ -196,6 +197,7 @@ impl Dashboard {
         show(&Overview {
             head: self.head(seen, user),
             samples: &samples,
+            traffic: &self.watch.traffic(),
             events: &events,
             jobs: &jobs,
             validators: validators.as_deref(),
@@ -203,6 +205,17 @@ impl Dashboard {
                 .concat(),
         })
     }
+}
+
+/// Returns a user's name, with the role unless the name is that of the role.
+fn shown(user: &Peer) -> String {
+    let (name, role) = (user.actor().name.to_string(), user.role.to_string());
+    if name == role { name } else { format!("{name} ({role})") }
+}
+
+/// Returns the value of a parameter in a query string.
+fn parameter(query: Option<&str>, name: &str) -> Option<String> {
+    form_urlencoded::parse(query?.as_bytes()).find(|(key, _)| key == name).map(|(_, value)| value.into())
 }
 
 fn silent(status: &ClusterStatus) -> BTreeSet<DiskId> {
@@ -227,7 +240,7 @@ async fn login(State(dashboard): Shared, RawQuery(query): RawQuery) -> Result<Re
 
 async fn overview(State(dashboard): Shared, visitor: Visitor) -> Page {
     let (reader, seen) = (dashboard.reader(&visitor)?, dashboard.seen().await?);
-    Ok(Html(dashboard.overview(&seen, &reader.actor().to_string(), overview_page).await))
+    Ok(Html(dashboard.overview(&seen, &shown(&reader), overview_page).await))
 }
 
 /// Streams the sections of the overview page as server-sent events, once per status update.
@@ -239,7 +252,7 @@ async fn live(State(dashboard): Shared, visitor: Visitor) -> Result<Response, Re
             loop {
                 seen.changed().await.ok()?;
                 // End the stream if the session has expired or the certificate has been revoked.
-                let reader = dashboard.reader(&visitor).ok()?.actor().to_string();
+                let reader = shown(&dashboard.reader(&visitor).ok()?);
                 let latest = seen.borrow_and_update().clone();
                 if let Some(latest) = latest {
                     let sections = dashboard.overview(&latest, &reader, overview_sections).await;
@@ -253,17 +266,18 @@ async fn live(State(dashboard): Shared, visitor: Visitor) -> Result<Response, Re
 }
 
 async fn node(State(dashboard): Shared, Path(name): Path<String>, visitor: Visitor) -> Page {
-    let (reader, seen) = (dashboard.reader(&visitor)?.actor().to_string(), dashboard.seen().await?);
+    let (reader, seen) = (shown(&dashboard.reader(&visitor)?), dashboard.seen().await?);
     node_page(dashboard.head(&seen, &reader), &name)
         .map(Html)
         .ok_or_else(|| missing("data node with this name"))
 }
 
-async fn buckets(State(dashboard): Shared, visitor: Visitor) -> Page {
-    let (reader, seen) = (dashboard.operator(&visitor)?.actor().to_string(), dashboard.seen().await?);
-    let listed = dashboard.read(Query::Buckets { after: None, limit: 10 * PAGE }, &seen.status).await?;
-    let QueryReply::Buckets { buckets, .. } = listed else { return Err(missing("list of buckets")) };
-    Ok(Html(buckets_page(dashboard.head(&seen, &reader), &buckets)))
+async fn buckets(State(dashboard): Shared, RawQuery(query): RawQuery, visitor: Visitor) -> Page {
+    let (reader, seen) = (shown(&dashboard.operator(&visitor)?), dashboard.seen().await?);
+    let after = parameter(query.as_deref(), "after").and_then(|name| name.parse().ok());
+    let listed = dashboard.read(Query::Buckets { after, limit: PAGE }, &seen.status).await?;
+    let QueryReply::Buckets { buckets, more } = listed else { return Err(missing("list of buckets")) };
+    Ok(Html(buckets_page(dashboard.head(&seen, &reader), &buckets, more)))
 }
 
 async fn bucket(
@@ -272,21 +286,36 @@ async fn bucket(
     RawQuery(query): RawQuery,
     visitor: Visitor,
 ) -> Page {
-    let (reader, seen) = (dashboard.operator(&visitor)?.actor().to_string(), dashboard.seen().await?);
+    let (reader, seen) = (shown(&dashboard.operator(&visitor)?), dashboard.seen().await?);
     let bucket = name.parse::<BucketName>().map_err(|_| missing("bucket with this name"))?;
-    let after = query.as_deref().and_then(|query| query.strip_prefix("after=")).and_then(decoded);
-    let after = after.and_then(|name| ObjectName::new(name).ok());
-    let objects = Query::Objects { bucket: bucket.clone(), prefix: String::new(), after, limit: PAGE };
+    let after = parameter(query.as_deref(), "after").and_then(|name| ObjectName::new(name).ok());
+    let prefix = parameter(query.as_deref(), "prefix").unwrap_or_default();
+    let objects = Query::Objects { bucket: bucket.clone(), prefix: prefix.clone(), after, limit: PAGE };
     let QueryReply::Objects { entries, more } = dashboard.read(objects, &seen.status).await? else {
         return Err(missing("list of objects"));
     };
-    Ok(Html(bucket_page(dashboard.head(&seen, &reader), &bucket, &entries, more)))
+    Ok(Html(bucket_page(
+        dashboard.head(&seen, &reader),
+        (&bucket, &prefix),
+        (&entries, more),
+        dashboard.config.store.is_some(),
+    )))
 }
 
-/// Decodes an object name in which every byte is percent-encoded (`%41`), as in the links on a bucket page.
-fn decoded(text: &str) -> Option<String> {
-    let bytes = text.split('%').skip(1).map(|byte| u8::from_str_radix(byte, 16).ok());
-    String::from_utf8(bytes.collect::<Option<Vec<u8>>>()?).ok()
+async fn download(
+    State(dashboard): Shared,
+    Path(bucket): Path<String>,
+    RawQuery(query): RawQuery,
+    visitor: Visitor,
+) -> Result<Response, Refusal> {
+    dashboard.operator(&visitor)?;
+    let store =
+        dashboard.config.store.as_ref().ok_or_else(|| missing("`store` configured for this dashboard"))?;
+    let name = parameter(query.as_deref(), "name").and_then(|name| ObjectName::new(name).ok());
+    let (bucket, name) = bucket.parse().ok().zip(name).ok_or_else(|| missing("object with this name"))?;
+    let failed =
+        |why: String| refused(StatusCode::BAD_GATEWAY, "Cannot download", &why, "wmall get BUCKET/NAME");
+    super::download::respond(store, bucket, name).await.map_err(failed)
 }
 
 async fn file(
@@ -295,9 +324,9 @@ async fn file(
     RawQuery(query): RawQuery,
     visitor: Visitor,
 ) -> Page {
-    let (reader, seen) = (dashboard.operator(&visitor)?.actor().to_string(), dashboard.seen().await?);
+    let (reader, seen) = (shown(&dashboard.operator(&visitor)?), dashboard.seen().await?);
     let id = id.parse::<FileId>().map_err(|_| missing("file with this CID"))?;
-    let first = query.as_deref().and_then(|query| query.strip_prefix("first="));
+    let first = parameter(query.as_deref(), "first");
     let first = first.and_then(|first| first.parse().ok()).unwrap_or(0);
     let QueryReply::File(mut file) = dashboard.read(Query::File { id, first }, &seen.status).await? else {
         return Err(missing("file with this CID"));
@@ -315,7 +344,7 @@ async fn file(
 }
 
 async fn block(State(dashboard): Shared, Path(height): Path<u64>, visitor: Visitor) -> Page {
-    let (reader, seen) = (dashboard.reader(&visitor)?.actor().to_string(), dashboard.seen().await?);
+    let (reader, seen) = (shown(&dashboard.reader(&visitor)?), dashboard.seen().await?);
     let chain = dashboard.chain.as_ref().ok_or_else(|| missing("chain configured for this dashboard"))?;
     let block = chain.block(height).await.map_err(|error| match error {
         ChainError::NotFound(_) => missing("final block at this height"),
@@ -327,17 +356,4 @@ async fn block(State(dashboard): Shared, Path(height): Path<u64>, visitor: Visit
         ),
     })?;
     Ok(Html(block_page(dashboard.head(&seen, &reader), &block)))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn names_come_back_from_their_links() {
-        let name = "a b/ü&?%41";
-        let link: String = name.bytes().map(|byte| format!("%{byte:02x}")).collect();
-        assert_eq!(decoded(&link).as_deref(), Some(name));
-        assert_eq!((decoded("%zz"), decoded("%ff")), (None, None));
-    }
 }

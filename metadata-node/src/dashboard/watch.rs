@@ -2,11 +2,12 @@
 //! minute otherwise, for the history.
 
 use std::collections::VecDeque;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use tokio::sync::{Notify, watch};
-use wmall_dashboard::Sample;
+use wmall_dashboard::{Sample, TRAFFIC_SPAN_MS, Traffic};
 use wmall_proto::health::GatewayStatus;
 use wmall_proto::release::GATEWAYS;
 use wmall_proto::rpc::{MetadataRequest, Response};
@@ -22,6 +23,8 @@ const LIVE: Duration = Duration::from_secs(1);
 const HISTORY: Duration = Duration::from_secs(60);
 /// Number of history samples to keep, covering 24 hours.
 const SAMPLES: usize = 1440;
+/// Minimum time between two readings of throughput and latency, in milliseconds.
+const READING_MS: u64 = 5_000;
 /// Timeout for a status request to the leader.
 const LIMIT: Duration = Duration::from_secs(3);
 
@@ -40,6 +43,9 @@ pub(super) struct StatusWatch {
     /// The latest status. Subscribers are notified after every poll, even a failed one.
     latest: watch::Sender<Option<Seen>>,
     samples: Mutex<VecDeque<Sample>>,
+    traffic: Mutex<VecDeque<Traffic>>,
+    /// The number of requests that [`Self::count`] has seen, and their total time in microseconds.
+    requests: [AtomicU64; 2],
     /// Wakes the polling task early.
     asked: Notify,
 }
@@ -47,7 +53,37 @@ pub(super) struct StatusWatch {
 impl StatusWatch {
     pub(super) fn new(source: StatusSource, endpoint: Endpoint) -> Self {
         let (latest, samples, asked) = (watch::Sender::new(None), Mutex::default(), Notify::new());
-        Self { source, endpoint, latest, samples, asked }
+        Self {
+            source,
+            endpoint,
+            latest,
+            samples,
+            traffic: Mutex::default(),
+            requests: Default::default(),
+            asked,
+        }
+    }
+
+    /// Counts a client's request for the charts.
+    pub(super) fn count(&self, took: Duration) {
+        self.requests[0].fetch_add(1, Ordering::Relaxed);
+        self.requests[1].fetch_add(took.as_micros() as u64, Ordering::Relaxed);
+    }
+
+    fn read_traffic(&self, status: &ClusterStatus) {
+        let mut traffic = self.traffic.lock().unwrap_or_else(PoisonError::into_inner);
+        traffic.retain(|old| {
+            (status.now_ms.saturating_sub(TRAFFIC_SPAN_MS)..=status.now_ms).contains(&old.at_ms())
+        });
+        if traffic.back().is_none_or(|last| last.at_ms() + READING_MS <= status.now_ms) {
+            let requests = self.requests.each_ref().map(|counter| counter.load(Ordering::Relaxed));
+            traffic.push_back(Traffic::of(status, requests.into()));
+        }
+    }
+
+    /// Returns the readings of the last hour.
+    pub(super) fn traffic(&self) -> Vec<Traffic> {
+        self.traffic.lock().unwrap_or_else(PoisonError::into_inner).iter().copied().collect()
     }
 
     /// Polls the status until the future is dropped.
@@ -55,6 +91,7 @@ impl StatusWatch {
         let mut sampled = None::<Instant>;
         loop {
             let seen = self.poll().await;
+            seen.iter().for_each(|seen| self.read_traffic(&seen.status));
             if let Some(Seen { status, at, .. }) = &seen
                 && sampled.is_none_or(|last| at.duration_since(last) >= HISTORY)
             {

@@ -176,6 +176,9 @@ impl Challenger {
                 if cut_off && outcome == Outcome::Withheld {
                     continue;
                 }
+                if !matches!(outcome, Outcome::Unclear | Outcome::Evaded) {
+                    this.liveness.count_challenge(disk.id, outcome == Outcome::Proven);
+                }
                 let Some(why) = memory.record((disk.id, disk.incarnation), outcome) else { continue };
                 tracing::error!(
                     name: "a_disk_goes_into_quarantine",

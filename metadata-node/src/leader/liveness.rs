@@ -54,6 +54,10 @@ struct Memory {
     successors: HashMap<NodeName, ([u8; 16], Instant)>,
     /// Per node, the first and last time a duplicate process was rejected. Bounded like `heard`.
     refused: HashMap<NodeName, (Instant, Instant)>,
+    /// Each disk's passed and failed challenges. Bounded by the number of disks that this leader has known.
+    challenges: HashMap<DiskId, (u64, u64)>,
+    /// Tells these counts from those of other leaders.
+    tally: u64,
 }
 
 /// Time a node gets to find a new leader, in addition to `suspect_after`. Its connection to a dead leader
@@ -81,8 +85,22 @@ impl Liveness {
     pub fn leads(&self, leads: bool, now: Instant) {
         let mut memory = self.lock();
         if leads != memory.leading_since.is_some() {
-            *memory = Memory { leading_since: leads.then_some(now), ..Memory::default() };
+            let tally = u64::from_le_bytes(wmall_runtime::random::bytes());
+            *memory = Memory { leading_since: leads.then_some(now), tally, ..Memory::default() };
         }
+    }
+
+    /// Counts a disk's challenge.
+    pub(crate) fn count_challenge(&self, disk: DiskId, has_passed: bool) {
+        let mut memory = self.lock();
+        let (passed, failed) = memory.challenges.entry(disk).or_default();
+        *if has_passed { passed } else { failed } += 1;
+    }
+
+    /// Returns the id of the counts, and each disk's passed and failed challenges.
+    pub(crate) fn challenges(&self) -> (u64, HashMap<DiskId, (u64, u64)>) {
+        let memory = self.lock();
+        (memory.tally, memory.challenges.clone())
     }
 
     /// Returns how long this member has been the leader, or `None` if it is not.

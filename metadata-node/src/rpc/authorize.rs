@@ -116,6 +116,7 @@ fn of_query(query: &Query) -> Need<'_> {
         Query::Known { .. } => Need::Some(Access::Write),
         Query::Drain(_)
         | Query::Jobs
+        | Query::Holdings
         | Query::Layout
         | Query::Grades(_)
         | Query::Groups { .. }

@@ -96,6 +96,7 @@ impl Handler for Service {
             }
         };
         self.calls.record(kind.as_str(), answer.is_ok(), started);
+        self.dashboard.iter().for_each(|dashboard| dashboard.count(kind, started.elapsed()));
         replier.send(answer).await;
     }
 

@@ -2,6 +2,7 @@
 
 use std::time::Instant;
 
+use wmall_proto::holdings::{DiskHolding, Holdings};
 use wmall_proto::identity::Actor;
 use wmall_proto::rpc::{Query, QueryReply, Response, TopologyReply};
 use wmall_proto::status::StopView;
@@ -24,12 +25,28 @@ impl Service {
         TopologyReply { topology, suspects, now_ms: self.clock.reportable_ms().unwrap_or(0) }
     }
 
+    fn holdings(&self) -> Holdings {
+        let (topology, held) = (self.state.topology(), self.state.held_bytes());
+        let (silent, (tally, challenges)) =
+            (self.liveness.silent(&topology, Instant::now()), self.liveness.challenges());
+        let disks = topology.disks.values().map(|disk| DiskHolding {
+            node: disk.node.clone(),
+            key: disk.public_key,
+            bytes: held.get(&disk.id).copied().unwrap_or_default(),
+            is_available: !silent.contains(&disk.id),
+            is_quarantined: !disk.is_trusted(),
+            challenges: challenges.get(&disk.id).copied().unwrap_or_default(),
+        });
+        Holdings { tally, disks: disks.collect() }
+    }
+
     pub(super) async fn read(&self, linearizable: bool, query: &Query) -> Result<Response, RpcError> {
         if matches!(
             query,
             Query::Drain(_)
                 | Query::DryRun(_)
                 | Query::Jobs
+                | Query::Holdings
                 | Query::Layout
                 | Query::Grades(_)
                 | Query::Groups { .. }
@@ -45,6 +62,7 @@ impl Service {
                 Some(QueryReply::WouldSucceed)
             }
             Query::Jobs => Some(QueryReply::Jobs(self.job_views().await?)),
+            Query::Holdings => Some(QueryReply::Holdings(self.holdings())),
             Query::Layout => Some(QueryReply::Layout(self.layout_view().await?)),
             Query::Stop(nodes) => Some(QueryReply::Stop(self.stop_view(nodes.clone()).await?)),
             Query::CapacityPlan(plan) => {

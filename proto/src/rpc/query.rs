@@ -9,6 +9,7 @@ use crate::capacity::{CapacityPlan, PlannedCapacity};
 use crate::chunk::ChunkView;
 use crate::file::{FilePage, ListEntry, ObjectEntry, ObjectRecord, TrashEntry};
 use crate::grade::{GradesOf, GradesView};
+use crate::holdings::Holdings;
 use crate::identity::{AuditRecord, TokenRecord, User};
 use crate::ids::{ChunkId, FileId, PoolId};
 use crate::job::{JobView, Operation};
@@ -174,6 +175,8 @@ pub enum Query {
     },
     /// Lists the join tokens for gateways. [`Query::Tokens`] omits them, because earlier releases cannot decode them.
     GatewayTokens,
+    /// Returns what each disk holds, and the results of its challenges.
+    Holdings,
 }
 
 /// Response to a [`Query`].
@@ -275,4 +278,6 @@ pub enum QueryReply {
     Multiparts(Vec<Multipart>, bool),
     /// Response to [`Query::Parts`]: the upload's attributes, its parts, and whether more follow.
     Parts(Attributes, Vec<Part>, bool),
+    /// Response to [`Query::Holdings`].
+    Holdings(Holdings),
 }

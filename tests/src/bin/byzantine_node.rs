@@ -2,7 +2,8 @@
 //!
 //! - Data node: `byzantine_node CONFIG FAULT…`, where a fault is `wrong-bytes`, `false-receipts`, `withhold`,
 //!   `full` or `slow`.
-//! - Validator: `byzantine_node CONFIG lies` forges its first response of each kind, and
+//! - Validator: `byzantine_node CONFIG lies` forges its first response of each kind,
+//!   `byzantine_node CONFIG equivocates` signs conflicting votes, and
 //!   `byzantine_node CONFIG abort-at POINT` aborts at a fault injection point.
 
 use std::path::Path;
@@ -26,6 +27,7 @@ async fn validator(path: &Path, args: &[String]) {
     let config = wmall_chain::Config::load(path).expect("a configuration that is one");
     match args {
         [fault] if fault == "lies" => wmall_chain::begin_lying(&config.raw.data_dir),
+        [fault] if fault == "equivocates" => wmall_chain::begin_equivocating(),
         [fault, point] if fault == "abort-at" => wmall_chain::abort_at(point),
         other => panic!("{other:?} is no fault"),
     }

@@ -29,6 +29,10 @@ impl User {
         Self { address: word("wmall1"), public_key: word("wmallpk1"), key }
     }
 
+    pub(super) fn id(&self) -> wmall_ledger::AccountId {
+        self.address.parse().unwrap()
+    }
+
     /// Runs a command with this user's key, and waits until queries see its result.
     pub(super) fn sends(&self, cluster: &Cluster, args: &[&str]) -> Value {
         let done = cluster.json(&[args, &["--key", &self.key]].concat());

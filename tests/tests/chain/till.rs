@@ -64,7 +64,7 @@ fn an_import_counts_once_despite_kills() {
 #[ignore = "needs the Online Retail invoices; `make test-real` runs it"]
 fn a_real_year_of_invoices_is_imported_despite_kills() {
     let file = std::env::var("WMALL_INVOICES").expect("WMALL_INVOICES names invoices.csv");
-    let cluster = &up_with_merchants(&["1"]);
+    let cluster = &up_with_merchants(&["1", "--explorer"]);
     let shop = User::of_devnet(cluster, "merchant-1");
     let columns = "reference=invoice,member=customer,amount=total_milli_gbp";
     let (totals, points) =
@@ -75,6 +75,23 @@ fn a_real_year_of_invoices_is_imported_despite_kills() {
     );
     assert_eq!((&points["supply"], &points["debt"]), (&json!("8306446"), &json!("13207")));
     assert_eq!(card(cluster, &shop, "17850"), (5277, 0));
+
+    let visitor = super::explorer::Browser::new(cluster);
+    let page = visitor.json("/assets/TEA");
+    assert_eq!([&page["supply"]["amount"], &page["customer_debts"]["amount"]], ["8306446", "13207"]);
+    let printed = super::sdk::Installed::new(cluster).shell(
+        r#"python -c 'import os, wmall
+chain = wmall.Client(os.environ["WMALL_VALIDATORS"].split(","), os.environ["WMALL_CHAIN"])
+shop = wmall.Key.load(os.environ["WMALL_KEY"])
+card = chain.card("TEA", "17850", shop.member_secret())
+print(chain.asset("TEA").supply, chain.table_entry("points.programs", shop.address)["debt"], card["balance"])'
+node --input-type module -e 'import { Client, Key } from "wmall";
+const chain = new Client(process.env.WMALL_VALIDATORS.split(","), process.env.WMALL_CHAIN);
+const shop = await Key.load(process.env.WMALL_KEY);
+const [{ supply }, { debt }] = [await chain.asset("TEA"), await chain.tableEntry("points.programs", shop.address)];
+console.log(`${supply} ${debt} ${(await chain.card("TEA", "17850", shop.memberSecret())).balance}`);'"#,
+    );
+    assert_eq!(printed, "8306446 13207 5277\n".repeat(2));
 }
 
 const SECRET: &str = "sixteen bytes or more";

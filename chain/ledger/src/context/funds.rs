@@ -6,8 +6,8 @@ use crate::asset::{ASSET_TERMS, Asset, AssetTerms, FROZEN, RECLAIMERS, SYMBOLS, 
 use crate::events::LedgerEvent;
 use crate::fault::Fault;
 use crate::ids::{AccountId, AssetId};
-use crate::keys;
 use crate::money::{self, MoneyError};
+use crate::{accrual, keys};
 
 impl Context<'_, '_> {
     /// Returns an account's holding of an asset, with a zero balance if it never held any.
@@ -65,6 +65,7 @@ impl Context<'_, '_> {
         if self.state.get(&ASSET_TERMS, &asset).and_then(|terms| terms.cap).is_some_and(|cap| supply > cap) {
             return Err(Fault::AboveCap.into());
         }
+        accrual::before_move(self.state, (self.protocol, self.time), (None, Some(to)), (asset, units));
         money::change_supply(self.state, asset, |supply| supply.checked_add(units))?;
         money::give(self.state, (to, to), (asset, units), Some(&self.id))?;
         self.record(&LedgerEvent::Issue { asset, to: *to, units });
@@ -107,6 +108,7 @@ impl Context<'_, '_> {
     }
 
     fn destroy(&mut self, from: &AccountId, asset: AssetId, units: u64) -> Result<(), MoneyError> {
+        accrual::before_move(self.state, (self.protocol, self.time), (Some(from), None), (asset, units));
         let taken = money::take(self.state, (from, from), (asset, units), Some(&self.id));
         self.explained(taken)?;
         money::change_supply(self.state, asset, |supply| supply.checked_sub(units))?;
@@ -175,7 +177,7 @@ impl Context<'_, '_> {
     }
 
     /// Returns an asset, if the module acts for its issuer.
-    fn of_issuer(&mut self, asset: AssetId) -> Result<Asset, MoneyError> {
+    pub(super) fn of_issuer(&mut self, asset: AssetId) -> Result<Asset, MoneyError> {
         let known: Asset = self.state.read(&keys::asset(asset)).ok_or(MoneyError::UnknownAsset(asset))?;
         self.step(|this| this.acts_for(&known.issuer))?;
         Ok(known)
@@ -211,6 +213,12 @@ impl Context<'_, '_> {
         if self.state.read::<Asset>(&keys::asset(asset)).is_none() {
             return self.explained(Err(MoneyError::UnknownAsset(asset)));
         }
+        accrual::before_move(
+            self.state,
+            (self.protocol, self.time),
+            (Some(&from), Some(&to)),
+            (asset, units),
+        );
         let taken = money::take(self.state, (&from, &to), (asset, units), Some(&self.id));
         self.explained(taken)?;
         money::give(self.state, (&to, &from), (asset, units), Some(&self.id))?;

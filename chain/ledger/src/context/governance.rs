@@ -10,7 +10,7 @@ use crate::account::{Account, BadKeys};
 use crate::fault::Fault;
 use crate::ids::{AccountId, AssetId};
 use crate::keys;
-use crate::money::{MoneyError, fee_pot};
+use crate::money::{MoneyError, fee_pot, pot};
 use crate::parameters::{BadParameters, Parameters};
 use crate::protocol::{self, ModuleParameter, NEXT_PROTOCOL, NEXT_VALUES, PERMITS};
 use crate::seats::{NextSeats, Seats, SeatsError, is_address};
@@ -19,11 +19,15 @@ use crate::seats::{NextSeats, Seats, SeatsError, is_address};
 const SYSTEM_MODULES: RangeInclusive<u16> = 3..=5;
 /// The module `members`, which grants permits to members and their staff.
 const MEMBERS_MODULE: u16 = 8;
+/// The module `equity`, which creates the foundation's account.
+const EQUITY_MODULE: u16 = 13;
+/// The module `gov`, which turns elections into validator changes.
+pub(crate) const GOV_MODULE: u16 = 16;
 
 impl Context<'_, '_> {
     /// Charges a change. If another module attempts it, the transaction fails and the change is rolled back.
     fn govern(&mut self) -> Result<(), Fault> {
-        self.step(|this| SYSTEM_MODULES.contains(&this.module))
+        self.step(|this| SYSTEM_MODULES.contains(&this.module) || this.module == GOV_MODULE)
     }
 
     /// Requests a new epoch with the same validators, in which the next protocol version is in force. The caller
@@ -139,6 +143,28 @@ impl Context<'_, '_> {
             self.state.write(keys::address(key), address);
         }
         fine
+    }
+
+    /// Sets the keys that sign for the module's own account with this name. Its nonces do not change.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`BadKeys`] if the keys are invalid, or the module is not `equity`.
+    pub fn set_keys_of_pot(
+        &mut self,
+        name: &str,
+        keys: Vec<PublicKey>,
+        threshold: u8,
+    ) -> Result<(), BadKeys> {
+        self.step(|this| this.module == EQUITY_MODULE).map_err(|_| BadKeys)?;
+        let id = pot(self.module, name);
+        let mut account = match self.state.read(&keys::account(&id)) {
+            Some(known) => known,
+            None => Account::shared(id, keys.clone(), threshold)?,
+        };
+        account.set_keys(keys, threshold)?;
+        self.state.write(keys::account(&id), &account);
+        Ok(())
     }
 
     /// Replaces the sender's keys and signature threshold.

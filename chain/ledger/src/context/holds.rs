@@ -58,6 +58,22 @@ impl Context<'_, '_> {
         self.close_hold((id, hold), HoldState::Captured, units)
     }
 
+    /// Pays `units` of a hold to its payee, and leaves the hold open with the rest. Needs protocol 3.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::capture`].
+    pub fn capture_part(&mut self, id: u64, units: u64) -> Result<(), MoneyError> {
+        self.step(|this| this.protocol >= 3)?;
+        let mut hold = self.own_hold(id)?;
+        let HoldTerms { payer, payee, asset, units: has, .. } = hold.terms;
+        self.check_not_frozen(&payer, asset)?;
+        hold.terms.units =
+            has.checked_sub(units).ok_or(MoneyError::TooLittle { asset, has, wanted: units })?;
+        self.state.put(&HOLDS, &Position(id.into()), &hold);
+        self.move_units((held(), payee), asset, units)
+    }
+
     /// Closes a hold, and returns all its units to the payer.
     ///
     /// # Errors

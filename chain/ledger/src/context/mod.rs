@@ -7,6 +7,7 @@
 mod funds;
 mod governance;
 mod holds;
+mod income;
 
 use std::cell::Cell;
 use std::ops::RangeInclusive;
@@ -14,6 +15,7 @@ use std::ops::RangeInclusive;
 use bincode::{Decode, Encode};
 use wmall_rbft::{ChainId, Sequence, Time};
 
+pub(crate) use self::governance::GOV_MODULE;
 use crate::account::Account;
 use crate::block::Event;
 use crate::codec::length;
@@ -217,6 +219,12 @@ impl Context<'_, '_> {
                 Authority::Schedule => false,
                 Authority::Genesis => true,
             }
+    }
+
+    /// Returns the account that pays the transaction's fee, if the transaction names one.
+    pub fn fee_payer(&self) -> Option<AccountId> {
+        let Authority::Transaction(transaction) = self.authority else { return None };
+        transaction.unsigned.fee_payer
     }
 
     /// Sends a request to the module `request.module`, which serves it with its own tables and accounts. That module

@@ -6,17 +6,21 @@ use bincode::{Decode, Encode};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use wmall_ledger::json::{Decimal, MaybeDecimal};
-use wmall_ledger::{AccountId, AssetId, Body, Context, ModuleParameter, Reader, StateError, encode};
+use wmall_ledger::{
+    AccountId, AssetId, Body, Context, ModuleParameter, Reader, Receipt, StateError, decode, encode,
+};
 
 pub use self::rate::{FeeMode, PRICE_DECIMALS, PRICES, Posted, Price, RATES, Rate};
 use self::rate::{MANY_CHANGES, STEEP_CHANGE};
+use crate::audience::Audience;
 use crate::codes::{Code, Failure};
 use crate::members::{self, Right};
 use crate::module::{Module, NoSection, emit, require};
 use crate::payments::once;
-use crate::point::{BPS, DAY_S, EXCHANGE_MODULE, after, parameter, pay_fee, shown};
+use crate::point::{BPS, DAY_S, EXCHANGE_MODULE, after, parameter, shown};
 use crate::points::{self, PROGRAMS, Program};
 use crate::settlement::{self, LineKind, Posting, check_standing};
+use crate::wmall::pay_income;
 
 const NO_RATE: Failure = Failure(1100);
 const STALE_RATE: Failure = Failure(1101);
@@ -108,10 +112,13 @@ impl Act {
     }
 }
 
-#[derive(Encode, Decode, Serialize, JsonSchema)]
+/// An event of the exchange module.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(rename = "ExchangeEvent")]
-pub(crate) enum Event {
+#[non_exhaustive]
+#[expect(missing_docs, reason = "the variants' descriptions cover their fields")]
+pub enum Event {
     /// The rate of these points from now on.
     Rate { asset: AssetId, mode: FeeMode, current: Posted, next: Option<Posted> },
     /// The sender sold `units` of points, and received `point` units of POINT.
@@ -130,6 +137,14 @@ pub(crate) enum Event {
         #[serde(with = "Decimal")]
         point: u64,
     },
+}
+
+impl Event {
+    /// Returns the events of this module in a receipt.
+    pub fn of(receipt: &Receipt) -> impl Iterator<Item = Self> {
+        let own = receipt.events.iter().filter(|event| event.module == EXCHANGE_MODULE);
+        own.filter_map(|event| decode(&event.data).ok())
+    }
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -242,7 +257,7 @@ impl Market {
         let (seller, asset) = (context.sender, self.program.asset);
         context.burn(&seller, asset, units)?;
         self.post(context, LineKind::PointsSold, value)?;
-        pay_fee(context, &seller, value.saturating_sub(point))?;
+        pay_income(context, (&seller, Some(self.program.merchant)), value.saturating_sub(point))?;
         emit::<Exchange>(context, &Event::Sold { asset, units, point });
         Ok(point)
     }
@@ -256,7 +271,7 @@ impl Market {
         }
         let buyer = context.sender;
         self.post(context, LineKind::PointsBought, value)?;
-        pay_fee(context, &buyer, point.saturating_sub(value))?;
+        pay_income(context, (&buyer, Some(self.program.merchant)), point.saturating_sub(value))?;
         points::issue_bought(context, &self.program.merchant, units)?;
         emit::<Exchange>(context, &Event::Bought { asset: self.program.asset, units, point });
         Ok(point)
@@ -379,6 +394,12 @@ impl Module for Exchange {
             Act::Sell { merchant, .. } => format!("a sale of points of {merchant}"),
             Act::Buy { merchant, .. } => format!("a purchase of points of {merchant}"),
             Act::Convert { from, to, .. } => format!("a conversion of points of {from} to points of {to}"),
+        }
+    }
+
+    fn audience(query: &Query) -> Audience {
+        match query {
+            Query::Rate(_) | Query::Quote { .. } => Audience::Everyone,
         }
     }
 

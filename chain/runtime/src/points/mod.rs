@@ -19,6 +19,7 @@ pub use self::state::{
     CARDS, Card, Change, Customer, ENTRIES, ENTRY_CONFLICT, Entry, Event, MERCHANTS, MemberId, PROGRAMS,
     Program, Recorded,
 };
+use crate::audience::Audience;
 use crate::codes::{Code, Failure};
 use crate::members::{self, Role};
 use crate::module::{Module, NoSection, all, call, decoded, is_text, page, require};
@@ -210,6 +211,15 @@ impl Module for Points {
             Act::OfferLink { account, .. } => format!("an offer to link a member number to {account}"),
             Act::AcceptLink { merchant } => format!("a link to a member number of {merchant}"),
             Act::Return { merchant, .. } => format!("points returned to a member number of {merchant}"),
+        }
+    }
+
+    fn audience(query: &Query) -> Audience {
+        match *query {
+            Query::Program(_) | Query::Programs { .. } => Audience::Everyone,
+            Query::Card { customer: Customer::Account(account), .. }
+            | Query::Entry { merchant: account, .. } => Audience::Account(account),
+            Query::Card { .. } => Audience::Auditors,
         }
     }
 

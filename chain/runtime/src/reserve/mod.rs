@@ -16,6 +16,7 @@ use self::basket::{ABOVE_CEILING, NOT_LISTED, TOO_FEW, UNDERBACKED};
 pub use self::basket::{BASKET, Listing, MAX_LISTINGS, Valued, basket};
 use self::money::{ABOVE_LIMIT, ISSUER, NOT_ATTESTED, UNKNOWN_WITHDRAWAL, WITHDRAWALS};
 pub use self::money::{GATEWAYS, Gateway, Withdrawal};
+use crate::audience::Audience;
 use crate::codes::{Code, Failure};
 use crate::exchange::{Market, within_limit};
 use crate::members::MEMBERS;
@@ -24,6 +25,7 @@ use crate::payments::{REFERENCE_RULE, once};
 use crate::point::{
     AMOUNT_RULE, BPS, NO_POINT, PAGE, POINT, POINT_DECIMALS, RESERVE_MODULE, balance, point, positions, sum,
 };
+use crate::wmall::Electorate;
 
 const HAS_POINT: Failure = Failure(1001);
 
@@ -270,6 +272,13 @@ impl Module for Reserve {
         }
     }
 
+    fn audience(query: &Query) -> Audience {
+        match *query {
+            Query::Backing { .. } | Query::Quote { .. } => Audience::Everyone,
+            Query::Withdrawals { gateway, .. } => Audience::Account(gateway),
+        }
+    }
+
     fn query(query: Query, state: Reader<'_>) -> Result<Response, StateError> {
         Ok(match query {
             Query::Backing { at_ms } => Response::Backing(backing(state, at_ms)?),
@@ -334,6 +343,10 @@ impl Module for Reserve {
             Act::Mint { units, .. } | Act::Redeem { limit: units, .. } => units,
             _ => 0,
         }
+    }
+
+    fn electorate(act: &Act) -> Option<Electorate> {
+        matches!(act, Act::Open { .. } | Act::List { .. }).then_some(Electorate::Seats)
     }
 
     fn is_duty(unsigned: &Unsigned) -> bool {

@@ -10,8 +10,9 @@ use wmall_rbft::Time;
 use crate::codes::{Code, Failure};
 use crate::members::{self, Role};
 use crate::point::{
-    BPS, DAY_S, MAX_AMOUNT, RESERVE_MODULE, add, after, count_today, parameter, pay_fee, point, position,
+    BPS, DAY_S, MAX_AMOUNT, RESERVE_MODULE, add, after, count_today, parameter, point, position,
 };
+use crate::wmall::pay_income;
 
 /// The gateways that have attested money, by member id.
 pub const GATEWAYS: Table<Position, Gateway> = Table::new(RESERVE_MODULE, "gateways");
@@ -170,5 +171,5 @@ pub(super) fn decide(context: &mut Context<'_, '_>, id: u64, is_paid: bool) -> R
     let issuer = context.pot(ISSUER);
     context.capture(id, add(units, fee)?)?;
     context.burn(&issuer, point(context)?, units)?;
-    pay_fee(context, &issuer, fee)
+    pay_income(context, (&issuer, None), fee)
 }

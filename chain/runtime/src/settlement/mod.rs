@@ -19,6 +19,7 @@ use self::state::{
 pub use self::state::{
     DEPOSITS, Deposit, Line, LineKind, Period, Ruling, STATEMENTS, Statement, Volume, statement_position,
 };
+use crate::audience::Audience;
 use crate::codes::{Code, Failure};
 use crate::members::{self, MEMBERS, Member, Right, Role, authorize};
 use crate::module::{Module, NoSection, all, call, decoded, is_text, page, require};
@@ -303,6 +304,14 @@ impl Module for Settlement {
                 let refund = shown(*refund, POINT_DECIMALS);
                 format!("a ruling that refunds {refund} on statement {period} of {merchant}: {reason:?}")
             }
+        }
+    }
+
+    fn audience(query: &Query) -> Audience {
+        match *query {
+            Query::Deposit(_) => Audience::Everyone,
+            Query::Statements { merchant, .. } => Audience::Account(merchant),
+            Query::Disputes => Audience::Governance,
         }
     }
 

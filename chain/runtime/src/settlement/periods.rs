@@ -13,7 +13,8 @@ use super::state::{
 };
 use crate::codes::{Code, Failure};
 use crate::members::{Member, Status};
-use crate::point::{DAY_S, MAX_AMOUNT, after, parameter, pay_fee, point, sum};
+use crate::point::{DAY_S, MAX_AMOUNT, after, parameter, point, sum};
+use crate::wmall::pay_income;
 
 pub(super) const NAME: &str = "settlement";
 pub(super) const PERIOD: ModuleParameter = parameter(
@@ -192,7 +193,7 @@ pub(super) fn schedule_payment(context: &mut Context<'_, '_>, merchant: &Member,
     context.schedule(Time(statement.pay_at_ms), encode(&Due::Pay { merchant: merchant.account, period }));
 }
 
-/// Pays a statement: its fee, less any refund, to the fee account, and its net to the merchant.
+/// Pays a statement: its fee, less any refund, as income, and its net to the merchant.
 pub(super) fn pay(
     context: &mut Context<'_, '_>,
     merchant: &Member,
@@ -200,7 +201,8 @@ pub(super) fn pay(
 ) -> Result<(), Failure> {
     let (mut deposit, period, pot) = (load(context, merchant)?, &statement.period, context.pot(POT));
     let refund = statement.ruling.as_ref().map_or(0, |ruling| ruling.refund);
-    pay_fee(context, &pot, period.total(LineKind::Fee).checked_sub(refund).ok_or(Code::OutOfBounds)?)?;
+    let fee = period.total(LineKind::Fee).checked_sub(refund).ok_or(Code::OutOfBounds)?;
+    pay_income(context, (&pot, Some(merchant.account)), fee)?;
     deposit.open.book(LineKind::Refund, refund)?;
     deposit.withheld = deposit.withheld.saturating_sub(period.proceeds());
     let payout = period.proceeds().min(deposit.open.closing.saturating_sub(deposit.required));

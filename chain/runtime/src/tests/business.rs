@@ -4,6 +4,7 @@ mod model;
 mod parameters;
 mod roles;
 mod rules;
+mod wmall;
 
 use serde_json::{Value, json};
 use wmall_ledger::{Position, Reader, council, fee_pot};

@@ -106,21 +106,23 @@ fn the_next_protocol_starts_with_an_epoch_once_all_validators_support_it() {
     chain.epoch = Epoch(1);
     assert_eq!((chain.send(1, pay(2, 5, "a")), chain.decide(&permit), chain.protocol()), (0, 0, (2, None)));
     assert_eq!(chain.decide(&chain.upgrade(3, &[20, 21, 22])), 400);
-    // This release follows the decision for a version that it does not know, and then stops.
     assert_eq!(chain.decide(&chain.upgrade(3, &[20, 21, 22, 23])), 0);
+    chain.epoch = Epoch(2);
+    // This release follows the decision for a version that it does not know, and then stops.
+    assert_eq!(chain.decide(&chain.upgrade(4, &[20, 21, 22, 23])), 0);
     let (sequence, none) = (Sequence(chain.sequence + 1), Digest([0; 32]));
     let block = Block {
         sequence,
-        epoch: Epoch(2),
+        epoch: Epoch(3),
         time: Time(NOW + 99),
         parent: none,
         proposal: none,
         transactions: vec![],
     };
     let StateError(why) = execute(&Modules, &chain.state, &block).unwrap_err();
-    assert!(why.contains("protocol 3") && why.contains("newer release"), "{why}");
+    assert!(why.contains("protocol 4") && why.contains("newer release"), "{why}");
     let older = Genesis { version: 1, ..genesis(FeeRule::FREE) };
-    assert_eq!(older.writes(&chain.state), Err(wmall_ledger::BadGenesis::Downgrade(2)));
+    assert_eq!(older.writes(&chain.state), Err(wmall_ledger::BadGenesis::Downgrade(3)));
 }
 
 #[test]

@@ -30,13 +30,18 @@ const GROUPS: &[Group] = &[
     },
     Group {
         title: "For users of the chain and validator operators",
-        commands: &["chain", "asset", "validator"],
+        commands: &["chain", "asset", "explorer", "validator"],
         example: "wmall chain transfer --key alice.key $ACCOUNT 100",
     },
     Group {
         title: "For merchants and their customers",
-        commands: &["points", "exchange", "settlement", "reserve", "member"],
+        commands: &["wallet", "points", "exchange", "settlement", "reserve", "member"],
         example: "wmall points import sales.csv --per 1.00 --key shop.key",
+    },
+    Group {
+        title: "For holders of WMALL and members of the association",
+        commands: &["equity", "market", "gov"],
+        example: "wmall market buy WMALL --amount 1000 --price 0.25 --key alice.key",
     },
     Group {
         title: "For ops teams",

@@ -45,6 +45,10 @@ use crate::cmd::points::member::MemberCommand;
 use crate::cmd::points::program::PointsCommand;
 use crate::cmd::points::reserve::ReserveCommand;
 use crate::cmd::points::settlement::SettlementCommand;
+use crate::cmd::web::{ExplorerCommand, WalletCommand};
+use crate::cmd::wmall::equity::EquityCommand;
+use crate::cmd::wmall::gov::GovCommand;
+use crate::cmd::wmall::market::MarketCommand;
 use crate::exit::Failure;
 use crate::format::Format;
 
@@ -285,6 +289,21 @@ pub(crate) enum Command {
     /// Manage a merchant's deposit and statements.
     #[command(subcommand)]
     Settlement(SettlementCommand),
+    /// Show WMALL and its income, and claim dividends and rewards.
+    #[command(subcommand)]
+    Equity(EquityCommand),
+    /// Trade WMALL and points for POINT.
+    #[command(subcommand)]
+    Market(MarketCommand),
+    /// Elect the validators, and vote on proposals.
+    #[command(subcommand)]
+    Gov(GovCommand),
+    /// Serve the chain's explorer, and sign in to one.
+    #[command(subcommand)]
+    Explorer(ExplorerCommand),
+    /// Open a wallet or a merchant's console in a browser.
+    #[command(subcommand)]
+    Wallet(WalletCommand),
     /// Initialise, check and run a validator.
     #[command(subcommand)]
     Validator(ValidatorCommand),

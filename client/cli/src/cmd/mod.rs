@@ -13,6 +13,8 @@ pub(crate) mod parse;
 pub(crate) mod points;
 mod render;
 mod schemas;
+pub(crate) mod web;
+pub(crate) mod wmall;
 
 use tracing::{Instrument, Span};
 
@@ -94,6 +96,11 @@ async fn dispatch(context: &Context, command: Command) -> Result<(), Failure> {
         Command::Reserve(command) => points::reserve::run(context, &context.chain()?, command).await,
         Command::Exchange(command) => points::exchange::run(context, &context.chain()?, command).await,
         Command::Settlement(command) => points::settlement::run(context, command).await,
+        Command::Equity(command) => wmall::equity::run(context, &context.chain()?, command).await,
+        Command::Market(command) => wmall::market::run(context, &context.chain()?, command).await,
+        Command::Gov(command) => wmall::gov::run(context, &context.chain()?, command).await,
+        Command::Explorer(command) => web::explorer(context, command).await,
+        Command::Wallet(command) => web::wallet(context, command).await,
         Command::Validator(command) => validator::validator(context, command).await,
         Command::Devnet(command) => devnet::run(context, command).await,
         Command::Completions { shell } => manual::completions(shell),

@@ -4,7 +4,7 @@ use schemars::generate::SchemaSettings;
 use schemars::{JsonSchema, SchemaGenerator};
 use serde_json::{Map, Value, json};
 use wmall_chain_api::{BlockView, ValidatorsView};
-use wmall_chain_runtime::{members, reserve};
+use wmall_chain_runtime::{gov, market, members, reserve};
 use wmall_client::{Audited, IngestedFile, PutSummary, VerifyReport};
 use wmall_devnet::NodeView;
 use wmall_metadata_node::{Rebuilt, Recovered, SnapshotSummary, Standing};
@@ -23,9 +23,7 @@ use wmall_proto::status::{ClusterStatus, DrainView, MemberStatus, NodeStatus, St
 use wmall_runtime::config::Setting;
 use wmall_runtime::logging::LogLine;
 
-use super::chain::{
-    asset, commands, council, export, genesis, history, hold, key, receipt, status, transaction,
-};
+use super::chain::{asset, commands, council, genesis, history, hold, key, receipt, status, transaction};
 use super::cluster::{capacity, identity, topology, upgrade};
 use super::nodes::doctor;
 use super::objects::{inspect, tree};
@@ -65,6 +63,7 @@ fn document() -> Value {
     of_operators(&mut all);
     of_chain(&mut all);
     of_points(&mut all);
+    of_wmall(&mut all);
     json!({
         "$schema": "https://json-schema.org/draft/2020-12/schema",
         "title": "Output of wmall commands with -o json, version 1",
@@ -181,7 +180,7 @@ fn of_chain(all: &mut Outputs) {
     all.add::<Vec<IngestedFile>>(&["chain ingest"]);
     all.add::<Vec<history::Entry>>(&["chain history"]);
     all.add::<history::Statement>(&["chain statement"]);
-    all.add::<export::VerifiedBlock>(&["chain verify"]);
+    all.add::<super::chain::verify::Verified>(&["chain verify"]);
     all.add::<Audited>(&["chain audit"]);
     all.add::<key::Shown>(&["chain key new", "chain key show", "chain key export", "chain key import"]);
     all.add::<Vec<asset::Shown>>(&["asset ls"]);
@@ -250,6 +249,51 @@ fn of_points(all: &mut Outputs) {
     all.add::<exchange::Quote>(&["exchange quote"]);
     all.add::<Vec<statement::Shown>>(&["settlement ls", "settlement disputes"]);
     all.add::<statement::Shown>(&["settlement show", "settlement verify"]);
+}
+
+fn of_wmall(all: &mut Outputs) {
+    use super::wmall::{equity, proposals, storage};
+    let sent = [
+        "equity claim",
+        "equity community",
+        "market buy",
+        "market sell",
+        "market cancel",
+        "market subscribe",
+        "market redeem",
+        "gov lock",
+        "gov stand",
+        "gov follow",
+        "gov retire",
+        "gov elect",
+        "gov propose",
+        "gov vote",
+        "node payout",
+    ];
+    all.add::<receipt::Done>(&sent);
+    all.add::<transaction::Ordered>(&sent);
+    all.add::<council::Decision>(&[
+        "equity create",
+        "equity list",
+        "equity spend",
+        "equity committee",
+        "equity budget",
+        "equity attestors",
+        "market offer",
+        "gov group",
+        "gov hand-over",
+    ]);
+    all.add::<super::chain::draft::Draft>(&["chain draft show", "chain draft sign", "market swap"]);
+    all.add::<equity::Shown>(&["equity show"]);
+    all.add::<equity::Claimable>(&["equity earnings"]);
+    all.add::<Vec<market::Order>>(&["market orders"]);
+    all.add::<market::Book>(&["market book"]);
+    all.add::<[market::TreasuryQuote; 2]>(&["market treasury"]);
+    all.add::<gov::Association>(&["gov show"]);
+    all.add::<gov::VotingPower>(&["gov power"]);
+    all.add::<Vec<gov::Proposal>>(&["gov proposals"]);
+    all.add::<proposals::Shown>(&["gov proposals"]);
+    all.add::<Vec<storage::NodePeriod>>(&["node rewards"]);
 }
 
 #[cfg(test)]

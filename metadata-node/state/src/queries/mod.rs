@@ -9,7 +9,7 @@ pub(crate) mod missing;
 pub(crate) mod places;
 pub(crate) mod ranges;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use wmall_kv::{Pair, StoreError};
@@ -151,6 +151,7 @@ impl State {
             | Query::Stop(_)
             | Query::CapacityPlan(_)
             | Query::Jobs
+            | Query::Holdings
             | Query::Layout
             | Query::Grades(_)
             | Query::Groups { .. } => {
@@ -352,6 +353,25 @@ impl State {
             }
         }
         groups
+    }
+
+    /// Returns each disk's bytes by redundancy class; see [`wmall_proto::holdings::DiskHolding::bytes`].
+    pub fn held_bytes(&self) -> BTreeMap<DiskId, [u64; 3]> {
+        let (derived, mut all) = (self.read(), BTreeMap::<DiskId, [u64; 3]>::new());
+        for (&group, chunks) in &derived.groups {
+            let (pool, _) = group;
+            let Some((row, table)) = derived.topology.row(group).zip(derived.topology.pools.get(&pool))
+            else {
+                continue;
+            };
+            let class = (table.pool.scheme.width() - table.pool.scheme.needed()).min(2);
+            for (disk, _) in row.slots.iter().zip(&row.dirty_at).filter(|(_, dirty)| dirty.is_none()) {
+                let missing = derived.tickets.get(&(*disk, group)).copied().unwrap_or(0);
+                all.entry(*disk).or_default()[class] +=
+                    piece_bytes(&derived, pool, chunks.saturating_sub(missing.into()));
+            }
+        }
+        all
     }
 
     /// Returns the cluster map.

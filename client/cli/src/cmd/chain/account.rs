@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use wmall_chain_api::{ChainApiClient, Hex, KeyFile, parse_public_key};
+use wmall_chain_runtime::wmall;
 use wmall_chain_runtime::{points, reserve, settlement};
 use wmall_client::ChainClient;
 use wmall_ledger::{AccountId, BadAddress, fee_pot, held, pot};
@@ -50,7 +51,7 @@ pub(crate) fn parse_account(text: &str) -> Result<AccountOf, String> {
 }
 
 /// Returns the name of an account in which the ledger keeps units for others. No key can spend from it.
-fn escrow_name(id: AccountId) -> Option<&'static str> {
+fn escrow_name(id: AccountId) -> Option<String> {
     let all = [
         (held(), "(holds)"),
         (pot(ASSETS_MODULE, "scheduled"), "(scheduled transfers)"),
@@ -59,13 +60,19 @@ fn escrow_name(id: AccountId) -> Option<&'static str> {
         (settlement::deposits_account(), "(deposits)"),
         (reserve::withdrawals_account(), "(withdrawals)"),
     ];
-    all.into_iter().find_map(|(account, name)| (account == id).then_some(name))
+    let of_wmall =
+        wmall::module_accounts().into_iter().find(|(account, _)| *account == id && id != wmall::treasury());
+    let of_wmall = of_wmall.map(|(_, name)| format!("({})", name.trim_start_matches("the ")));
+    all.into_iter().find_map(|(account, name)| (account == id).then(|| name.into())).or(of_wmall)
 }
 
 /// Returns the address of an account, or its name if it belongs to the ledger.
 pub(crate) fn address(id: impl Into<Hex>) -> String {
     let id = AccountId(id.into().0);
-    escrow_name(id).or((id == fee_pot()).then_some("(fees)")).map_or_else(|| id.address(), Into::into)
+    let of_income = [(fee_pot(), "(fees)"), (wmall::treasury(), "(treasury)")]
+        .into_iter()
+        .find(|(account, _)| *account == id);
+    escrow_name(id).or(of_income.map(|(_, name)| name.into())).unwrap_or_else(|| id.address())
 }
 
 /// An account that is to receive funds or rights.

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Args;
 use futures_util::{StreamExt, stream};
+pub(crate) use wmall_chain_api::show_amount;
 use wmall_chain_runtime::issuers::AssetInfo;
 use wmall_client::ChainClient;
 use wmall_ledger::AssetId;
@@ -66,16 +67,12 @@ pub(crate) struct AmountArgs {
 
 fn parse_units(text: &str) -> Result<u64, String> {
     text.parse().map_err(|error| match text {
-        _ if text.contains(',') => ambiguous(text),
+        _ if text.contains(',') => wmall_chain_api::parse_amount(text, 0).err().unwrap_or_default(),
         _ if text.contains('.') => {
             format!("this must be a whole number of the smallest unit; use `--amount {text}` for decimals")
         }
         _ => format!("{error}"),
     })
-}
-
-fn ambiguous(text: &str) -> String {
-    format!("{text:?} is ambiguous: a comma can separate thousands or decimals; write 1000 or 2.50")
 }
 
 impl AmountArgs {
@@ -89,29 +86,7 @@ impl AmountArgs {
 
 /// Converts an amount such as `2.50` to units.
 pub(crate) fn parse_amount(text: &str, decimals: u8) -> Result<u64, Failure> {
-    let (whole, fraction) = text.trim().split_once('.').unwrap_or((text.trim(), ""));
-    let width = usize::from(decimals);
-    let why = if text.contains(',') {
-        ambiguous(text)
-    } else if whole.len() + fraction.len() == 0
-        || !whole.bytes().chain(fraction.bytes()).all(|byte| byte.is_ascii_digit())
-    {
-        format!("{text:?} is not an amount; write digits with an optional point, such as 2.50")
-    } else if fraction.len() > width {
-        format!("{text:?} has too many decimals: the asset has {decimals}")
-    } else {
-        match format!("0{whole}{fraction:0<width$}").parse() {
-            Ok(units) => return Ok(units),
-            Err(_) => format!("{text:?} is too large: the maximum is {}", show_amount(u64::MAX, decimals)),
-        }
-    };
-    Err(Failure::usage(why))
-}
-
-pub(crate) fn show_amount(units: u64, decimals: u8) -> String {
-    let digits = format!("{units:0>width$}", width = usize::from(decimals) + 1);
-    let (whole, fraction) = digits.split_at(digits.len() - usize::from(decimals));
-    if decimals == 0 { digits } else { format!("{whole}.{fraction}") }
+    wmall_chain_api::parse_amount(text, decimals).map_err(Failure::usage)
 }
 
 /// Splits a description around `N units of asset ID`. Quoted text, which comes from users, is not searched.
@@ -123,6 +98,11 @@ fn find_quantity(text: &str) -> Option<(&str, AssetId, u64, &str)> {
     let (before, after) = (left.trim_end_matches(is_digit), right.trim_start_matches(is_digit));
     let asset = AssetId(right.strip_suffix(after)?.parse().ok()?);
     Some((before, asset, left.strip_prefix(before)?.parse().ok()?, after))
+}
+
+/// Returns the assets in the description of an action.
+pub(crate) fn assets_in(text: &str) -> impl Iterator<Item = AssetId> {
+    std::iter::successors(find_quantity(text), |(.., rest)| find_quantity(rest)).map(|(_, asset, ..)| asset)
 }
 
 /// Adds the symbol and decimals to the ledger's message about an insufficient balance, which counts in units.
@@ -163,16 +143,18 @@ impl Labels {
     }
 
     /// Looks up the assets in descriptions of actions, for [`Self::apply`].
-    pub(crate) async fn of_texts(chain: &ChainClient, texts: impl IntoIterator<Item = &String>) -> Self {
-        Self::of(chain, Vec::from_iter(texts.into_iter().filter_map(|text| Some(find_quantity(text)?.1))))
-            .await
+    pub(crate) async fn of_texts<'a>(
+        chain: &ChainClient,
+        texts: impl IntoIterator<Item = &'a String>,
+    ) -> Self {
+        Self::of(chain, Vec::from_iter(texts.into_iter().flat_map(|text| assets_in(text)))).await
     }
 
-    /// Shows the quantity in the description of an action with the asset's symbol and decimals.
+    /// Shows the quantities in the description of an action with the asset's symbol and decimals.
     pub(crate) fn apply(&self, text: &str) -> String {
         match find_quantity(text) {
             Some((before, asset, units, after)) if self.get(asset).is_some() => {
-                format!("{before}{}{after}", self.show(asset, units))
+                format!("{before}{}{}", self.show(asset, units), self.apply(after))
             }
             _ => text.into(),
         }

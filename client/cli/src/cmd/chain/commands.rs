@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use clap::Subcommand;
 use schemars::JsonSchema;
 use serde::Serialize;
-use wmall_chain_api::{Hex, KeyFile, Token};
+use wmall_chain_api::{Hex, KeyFile};
 
 use wmall_chain_runtime::records::{MAX_DATA, Record};
 use wmall_client::{ChainClient, IngestedFile};
@@ -15,7 +15,7 @@ use wmall_ledger::{AssetId, Transaction, decode, show_key};
 use super::account::{AccountOf, SignArgs, id_of, load, parse_account};
 use super::amount::{AssetOf, Labels};
 use super::council::{self, CouncilCommand};
-use super::export::{self, Trust};
+use super::export;
 use super::genesis::{GenesisCommand, genesis};
 use super::history::{self, HistoryArgs};
 use super::hold::{self, HoldCommand};
@@ -27,8 +27,10 @@ use super::transaction::{self, ExecuteArgs, SendArgs};
 use crate::cmd::context::Context;
 use crate::cmd::files::read;
 
+use super::token::{self, TokenArgs};
+use super::verify::{self, VerifyArgs};
 use crate::exit::Failure;
-use crate::output::{line, table};
+use crate::output::table;
 use crate::progress::Shown;
 
 #[derive(Debug, Subcommand)]
@@ -61,31 +63,11 @@ pub(crate) enum ChainCommand {
         #[arg(long, value_name = "FILE")]
         trust: Option<PathBuf>,
     },
-    /// Verify an exported block offline.
+    /// Verify an exported block or a proof file offline.
     ///
     /// Starting from the genesis, checks the block's transactions, its receipts, its position in the chain
-    /// and the validators' signatures.
-    Verify {
-        /// Height of the block to verify.
-        #[arg(long)]
-        height: u64,
-        /// Directory that `chain export` wrote the block to.
-        #[arg(long)]
-        from: PathBuf,
-        /// Also check that the block contains the transaction with this id.
-        #[arg(long, value_name = "ID")]
-        tx: Option<Hex>,
-        /// Genesis directory of the chain. [default: `genesis` in the client configuration]
-        #[arg(long)]
-        genesis: Option<PathBuf>,
-        /// Checkpoint file written by an earlier --save. Verification starts from it instead of from the
-        /// genesis.
-        #[arg(long, value_name = "FILE")]
-        trust: Option<PathBuf>,
-        /// Save the checkpoint that proves the block to this file, for later use with --trust.
-        #[arg(long, value_name = "FILE")]
-        save: Option<PathBuf>,
-    },
+    /// and the validators' signatures. With --proof, checks a file from the explorer and prints what it proves.
+    Verify(VerifyArgs),
     /// List the validators of the current epoch.
     #[command(visible_alias = "validators")]
     Seats,
@@ -128,6 +110,9 @@ pub(crate) enum ChainCommand {
         #[arg(required = true)]
         files: Vec<PathBuf>,
     },
+    /// Show and sign a transaction that needs several signatures.
+    #[command(subcommand)]
+    Draft(super::draft::DraftCommand),
     /// Send a transaction that was signed elsewhere.
     Submit {
         /// File that contains the signed transaction, such as a council decision.
@@ -198,15 +183,7 @@ pub(crate) enum ChainCommand {
     /// Create a token for remote access to a validator's RPC interface.
     ///
     /// Prints the token once, and adds its hash to the validator's token file.
-    Token {
-        /// Token file, as configured under `[rpc.access]` in validator.toml.
-        file: PathBuf,
-        /// Name of the program or person that will use the token.
-        name: String,
-        /// Also allow reading the validator's settings, metrics and log, and using `wmall node set`.
-        #[arg(long)]
-        operator: bool,
-    },
+    Token(TokenArgs),
     /// Create a new chain that is archived in this cluster.
     ///
     /// Generates the genesis and the key, identity and configuration of every validator, and creates the
@@ -233,18 +210,10 @@ impl Context {
 pub(crate) async fn run(context: &Context, command: ChainCommand) -> Result<(), Failure> {
     match command {
         ChainCommand::Key(command) => return key::key(context, command),
-        ChainCommand::Token { file, name, operator } => {
-            let token = Token::add_to(&file, &name, operator)
-                .map_err(|e| Failure::local("cannot add the token", &e))?;
-            context.confirm(format!("added {name} to {}; the token is shown only once", file.display()));
-            return line(&token.to_string());
-        }
+        ChainCommand::Token(args) => return token::create(context, args),
         ChainCommand::Init(args) => return init::init(context, args).await,
         ChainCommand::Genesis(command) => return genesis(context, command),
-        ChainCommand::Verify { height, from, tx, genesis, trust, save } => {
-            let trust = Trust { genesis, checkpoint: trust };
-            return export::verify(context, (height, &from), tx, &trust, save.as_deref());
-        }
+        ChainCommand::Verify(args) => return verify::run(context, args),
         _ => {}
     }
     let chain = context.chain()?;
@@ -274,6 +243,7 @@ pub(crate) async fn run(context: &Context, command: ChainCommand) -> Result<(), 
         ChainCommand::Ingest { sign, check, files } => {
             ingest(context, &chain, &load(&sign.key)?, check, &files).await
         }
+        ChainCommand::Draft(command) => super::draft::run(context, &chain, command).await,
         ChainCommand::Submit { file, force, send: args } => {
             let transaction: Transaction = decode(&read(&file)?)
                 .map_err(|e| Failure::usage(format!("{} is not a transaction: {}", file.display(), e.0)))?;
@@ -305,9 +275,9 @@ pub(crate) async fn run(context: &Context, command: ChainCommand) -> Result<(), 
         }
         ChainCommand::Init(_)
         | ChainCommand::Key(_)
-        | ChainCommand::Token { .. }
+        | ChainCommand::Token(_)
         | ChainCommand::Genesis(_)
-        | ChainCommand::Verify { .. } => Ok(()),
+        | ChainCommand::Verify(_) => Ok(()),
     }
 }
 

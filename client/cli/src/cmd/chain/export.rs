@@ -63,6 +63,22 @@ pub(crate) async fn export(chain: &ChainClient, height: u64, dir: &Path) -> Resu
     ))
 }
 
+/// Loads the genesis in `directory`, or else that of the client's configuration.
+pub(super) fn load_genesis(
+    context: &Context,
+    directory: Option<&Path>,
+) -> Result<wmall_ledger::Genesis, Failure> {
+    let none = || {
+        Failure::usage("the client configuration has no chain")
+            .hint("pass the genesis directory with `--genesis`")
+    };
+    let directory = match directory {
+        Some(directory) => directory.into(),
+        None => context.client_config()?.chain.ok_or_else(none)?.genesis,
+    };
+    GenesisFiles::new(&directory).load().map_err(|e| Failure::local("cannot load the genesis", &e))
+}
+
 /// Builds a light client for epoch `until` by following the last checkpoint of each earlier epoch. Later
 /// checkpoints, which a newer export to the same directory may have added, are ignored.
 fn client(
@@ -77,19 +93,7 @@ fn client(
             (LightClient::trusting(ChainId(chain), &known.checkpoint).map_err(bad)?, epoch.0)
         }
         None => {
-            let folder = match &trust.genesis {
-                Some(folder) => folder.clone(),
-                None => {
-                    let chain = context.client_config()?.chain;
-                    let none = || {
-                        Failure::usage("the client configuration has no chain")
-                            .hint("pass the genesis directory with `--genesis`")
-                    };
-                    chain.ok_or_else(none)?.genesis
-                }
-            };
-            let genesis = GenesisFiles::new(&folder).load();
-            let genesis = genesis.map_err(|e| Failure::local("cannot load the genesis", &e))?;
+            let genesis = load_genesis(context, trust.genesis.as_deref())?;
             (LightClient::new(&genesis).map_err(bad)?, 0)
         }
     };

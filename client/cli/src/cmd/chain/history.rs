@@ -5,7 +5,6 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use wmall_chain_api::{Bytes, EntryView, Hex, PlaceView, Subject};
 use wmall_chain_runtime::Change;
-use wmall_chain_runtime::payments::Referenced;
 use wmall_chain_runtime::records::Record;
 use wmall_client::ChainClient;
 use wmall_ledger::{AccountId, AssetId, Receipt, Transaction, decode};
@@ -48,6 +47,7 @@ pub(crate) struct HistoryArgs {
 
 /// Maximum number of transactions requested from a validator per call.
 const PAGE: u32 = 100;
+const HIDDEN: &str = "a batch that this token's role may not see whole";
 
 /// A final transaction in the history of an account or topic.
 #[derive(Serialize, JsonSchema)]
@@ -57,6 +57,7 @@ pub(crate) struct Entry {
     time_ms: u64,
     id: Hex,
     code: u16,
+    /// Zeros if the token's role may not see the transaction whole.
     sender: Hex,
     act: String,
     #[serde(skip)]
@@ -71,8 +72,9 @@ pub(crate) struct Entry {
 
 impl Entry {
     fn new(entry: &EntryView) -> Result<Self, Failure> {
-        let read = decode(&entry.transaction.0);
-        let transaction: Transaction = read.map_err(|e| Failure::local("cannot decode a transaction", &e))?;
+        let read = (!entry.transaction.0.is_empty()).then(|| decode::<Transaction>(&entry.transaction.0));
+        let transaction = read.transpose().map_err(|e| Failure::local("cannot decode a transaction", &e))?;
+        let unsigned = transaction.as_ref().map(|transaction| &transaction.unsigned);
         let receipt = entry.receipt.as_ref().map(|receipt| decode::<Receipt>(&receipt.0)).transpose();
         let receipt = receipt.map_err(|e| Failure::local("cannot decode a receipt", &e))?;
         Ok(Self {
@@ -80,11 +82,11 @@ impl Entry {
             time_ms: entry.time_ms,
             id: entry.id,
             code: entry.code,
-            sender: transaction.unsigned.sender.into(),
-            act: wmall_chain_runtime::describe(&transaction.unsigned.body),
-            summary: summary(&transaction.unsigned),
-            repeats: receipt.as_ref().and_then(Referenced::repeated_by).map(|first| first.transaction.into()),
-            data: Record::of(&transaction.unsigned.body).map(|record| Bytes(record.data)),
+            sender: unsigned.map_or(Hex([0; 32]), |unsigned| unsigned.sender.into()),
+            act: unsigned.map_or(HIDDEN.into(), |unsigned| wmall_chain_runtime::describe(&unsigned.body)),
+            summary: unsigned.map_or(HIDDEN.into(), summary),
+            repeats: receipt.as_ref().and_then(wmall_chain_runtime::first_use).map(Into::into),
+            data: unsigned.and_then(|unsigned| Record::of(&unsigned.body)).map(|record| Bytes(record.data)),
         })
     }
 
@@ -95,7 +97,8 @@ impl Entry {
             (0, Some(first)) => format!("{summary}: {}", no_payment(first)),
             (code, _) => format!("{summary}: failed, {}", wmall_chain_runtime::explain(code)),
         };
-        vec![self.height.to_string(), time(self.time_ms), self.id.to_string(), address(self.sender), done]
+        let sender = if self.act == HIDDEN { "-".into() } else { address(self.sender) };
+        vec![self.height.to_string(), time(self.time_ms), self.id.to_string(), sender, done]
     }
 }
 

@@ -80,6 +80,7 @@ pub(crate) async fn pay(
 ) -> Result<(), Failure> {
     let note = act.note().cloned().unwrap_or_default();
     if !note.reference.is_empty()
+        && !args.is_draft()
         && let Some(first) = chain.reference(&load(&args.sign.key)?.account(), &note.reference).await?
     {
         if first.content == act.content() {

@@ -4,14 +4,15 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
 use wmall_chain_api::{DecodedEvent, Hex, TransactionState};
-use wmall_chain_runtime::payments::Referenced;
+use wmall_chain_runtime::gov::proposed_in;
 use wmall_chain_runtime::records::Record;
-use wmall_chain_runtime::{accounts, decode_act, describe, explain, points};
+use wmall_chain_runtime::{accounts, decode_act, describe, error_code, explain, first_use, points};
 use wmall_client::ChainClient;
-use wmall_ledger::{Event, FinalReceipt, HoldState, LedgerEvent, Receipt, Unsigned};
+use wmall_ledger::{Event, FinalReceipt, HoldState, LedgerEvent, Unsigned};
 
 use super::account::address;
 use super::amount::Labels;
+use super::amount::assets_in;
 use crate::cmd::context::Context;
 use crate::exit::Failure;
 use crate::format::Format;
@@ -48,19 +49,6 @@ pub(crate) struct Done {
     repeated: bool,
 }
 
-/// Returns the error code for a failed transaction. Results that a program can act on have their own.
-pub(crate) fn error_code(result: u16) -> &'static str {
-    match result {
-        700 | 902 => "reference_used",
-        804 => "daily_limit",
-        1101 => "stale_rate",
-        1104 => "slippage",
-        1201 => "empty_deposit",
-        1202 => "deposit_overdue",
-        _ => "no_effect",
-    }
-}
-
 /// Describes an action, with addresses instead of ids.
 pub(crate) fn summary(unsigned: &Unsigned) -> String {
     accounts(unsigned)
@@ -71,15 +59,6 @@ pub(crate) fn summary(unsigned: &Unsigned) -> String {
 /// Describes the result of a transaction that repeats the reference of the transaction `first`.
 pub(crate) fn no_payment(first: Hex) -> String {
     format!("not paid again, because {first} has used the reference")
-}
-
-/// Returns the transaction that first used the reference, if the receipt is that of a retry without an effect.
-fn first_use(receipt: &Receipt) -> Option<Hex> {
-    let of_entry = match Vec::from_iter(points::Event::of(receipt))[..] {
-        [points::Event::Repeated { transaction, .. }] => Some(transaction),
-        _ => None,
-    };
-    of_entry.or_else(|| Some(Referenced::repeated_by(receipt)?.transaction)).map(Into::into)
 }
 
 fn describe_event(event: &Event, labels: &Labels) -> (&'static str, String) {
@@ -136,7 +115,7 @@ pub(crate) async fn print(
         action: action.unwrap_or_default(),
         events: receipt.events.iter().map(Into::into).collect(),
         hold: receipt.ledger_events().find_map(placed),
-        repeats: first_use(receipt),
+        repeats: first_use(receipt).map(Into::into),
         repeated,
     };
     let assets = receipt.ledger_events().filter(|_| matches!(context.format, Format::Table));
@@ -145,7 +124,10 @@ pub(crate) async fn print(
         _ => None,
     }));
     let of_debts = debts.iter().map(|(asset, _)| *asset);
-    let labels = Labels::of(chain, assets.filter_map(|event| event.asset()).chain(of_debts)).await;
+    let action =
+        unsigned.filter(|_| matches!(context.format, Format::Table)).map(summary).unwrap_or_default();
+    let assets = assets.filter_map(|event| event.asset()).chain(of_debts).chain(assets_in(&action));
+    let labels = Labels::of(chain, Vec::from_iter(assets)).await;
     context.format.print(&done, |done| {
         let of_sender = unsigned.into_iter().flat_map(|unsigned| {
             [("sender", unsigned.sender.address()), ("action", labels.apply(&summary(unsigned)))]
@@ -158,7 +140,11 @@ pub(crate) async fn print(
         let events = receipt.events.iter().filter(is_shown).map(|event| describe_event(event, &labels));
         let events =
             done.repeats.map(|first| ("repeat", no_payment(first))).into_iter().chain(events).chain(debts);
-        let lines = of_sender.chain(events).chain(done.reason.clone().map(|reason| ("failed", reason)));
+        let proposal = proposed_in(receipt).map(|id| ("proposal", id.to_string()));
+        let lines = of_sender
+            .chain(events)
+            .chain(proposal)
+            .chain(done.reason.clone().map(|reason| ("failed", reason)));
         let head = format!("{} is final in block {}", done.id, done.height);
         lines.fold(head, |all, (name, text)| format!("{all}\n  {name:<10}{text}"))
     })?;

@@ -10,12 +10,12 @@ use wmall_chain_api::{Hex, KeyFile, SimulationView, Stage, TransactionState};
 use wmall_chain_runtime::payments::Referenced;
 use wmall_chain_runtime::records::Record;
 use wmall_client::{Acknowledged, ChainClient, ChainError};
-use wmall_ledger::{Body, Transaction, Unsigned};
+use wmall_ledger::{AccountId, Body, Transaction, Unsigned};
 use wmall_rbft::PublicKey;
 
 use super::account::{SignArgs, load};
 use super::amount::with_amounts;
-use super::receipt;
+use super::{draft, receipt};
 use crate::cmd::context::Context;
 use crate::cmd::files::{read, replace};
 use crate::exit::Failure;
@@ -55,8 +55,21 @@ pub(crate) struct ExecuteArgs {
     /// Key file of an account that pays the fee, and lends its permit on a restricted chain.
     #[arg(long, value_name = "FILE")]
     sponsor: Option<PathBuf>,
+    /// Sign for an account that has several keys: its address, or `foundation`. Needs --draft.
+    #[arg(long, value_name = "ACCOUNT", value_parser = draft::parse_shared, requires = "draft")]
+    as_account: Option<AccountId>,
+    /// Write the signed transaction to this file instead of sending it, for `chain draft sign` and `chain submit`.
+    #[arg(long, value_name = "FILE", conflicts_with = "sponsor")]
+    draft: Option<PathBuf>,
     #[command(flatten)]
     send: SendArgs,
+}
+
+impl ExecuteArgs {
+    /// Whether the transaction goes to a file.
+    pub(crate) fn is_draft(&self) -> bool {
+        self.draft.is_some()
+    }
 }
 
 /// A transaction that is not in any block.
@@ -85,7 +98,7 @@ async fn simulate(chain: &ChainClient, unsigned: &Unsigned, signers: &[PublicKey
     else {
         return Ok(());
     };
-    let (code, reason) = (receipt::error_code(code), with_amounts(chain, reason).await);
+    let (code, reason) = (wmall_chain_runtime::error_code(code), with_amounts(chain, reason).await);
     let hint = match code {
         "reference_used" => "`wmall chain reference` shows its first use; choose another reference",
         "daily_limit" => "`wmall member staff ls` shows the limit and today's use",
@@ -111,6 +124,9 @@ pub(crate) async fn execute(
     args: &ExecuteArgs,
 ) -> Result<(), Failure> {
     let (key, sponsor) = (load(&args.sign.key)?, args.sponsor.as_deref().map(load).transpose()?);
+    if let Some(file) = &args.draft {
+        return draft::create(context, chain, (&key, args.as_account), body, file).await;
+    }
     let sponsor = sponsor.filter(|sponsor| sponsor.public() != key.public());
     let unsigned = Unsigned::new(&chain.genesis().id(), key.account(), 0, 0, body.clone());
     let unsigned = Unsigned { fee_payer: sponsor.as_ref().map(KeyFile::account), ..unsigned };

@@ -17,6 +17,7 @@ use crate::cmd::consent::{self, Consent};
 use crate::cmd::context::Context;
 use crate::cmd::parse::{parse_duration, parse_setting};
 use crate::cmd::render::{disks, fetch_status, grades, nodes, now_and_without};
+use crate::cmd::wmall::storage::{self, RewardCommand};
 use crate::exit::Failure;
 use crate::output::table;
 
@@ -80,6 +81,8 @@ pub(crate) enum NodeCommand {
         #[arg(required = true, value_name = "KEY=VALUE", value_parser = parse_setting)]
         settings: Vec<(String, String)>,
     },
+    #[command(flatten)]
+    Rewards(RewardCommand),
     /// Manage the tokens with which new nodes and users join.
     #[command(subcommand)]
     Token(TokenCommand),
@@ -180,6 +183,7 @@ pub(crate) struct Would {
 
 pub(crate) async fn node(context: &Context, command: NodeCommand) -> Result<(), Failure> {
     match command {
+        NodeCommand::Rewards(command) => storage::run(context, &context.chain()?, command).await,
         NodeCommand::Token(command) => identity::token(context, command).await,
         NodeCommand::Drain { name, args } => drain::drain(context, NodeOrDisk::node(name), args).await,
         NodeCommand::Undrain { name } => drain::undrain(context, NodeOrDisk::node(name)).await,

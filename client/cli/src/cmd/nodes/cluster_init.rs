@@ -82,7 +82,9 @@ pub(crate) fn cluster(command: ClusterCommand) -> Result<(), Failure> {
     }
     let join = |node: &NodePlan| match &node.kind {
         NodeKind::MetadataNode { join, .. } => Some(join.clone()),
-        NodeKind::DataNode { .. } | NodeKind::Validator { .. } | NodeKind::Gateway => None,
+        NodeKind::DataNode { .. } | NodeKind::Validator { .. } | NodeKind::Gateway | NodeKind::Explorer => {
+            None
+        }
     };
     for (i, node) in nodes.iter().enumerate() {
         let clash = |n: &NodePlan| {

@@ -32,6 +32,9 @@ pub(crate) enum DevnetCommand {
         /// Also start an S3 and HTTP gateway, or N of them, and write its endpoint and a key to gateway.env.
         #[arg(long, num_args = 0..=1, default_value_t = 0, default_missing_value = "1", value_name = "N", conflicts_with = "in_process")]
         gateway: u32,
+        /// Also start the chain's explorer, and write its URL to explorer.url.
+        #[arg(long, conflicts_with = "in_process")]
+        explorer: bool,
         /// Number of blocks per segment of the chain's archive, or 0 for a chain without an archive.
         #[arg(long, default_value_t = 10_000, value_name = "N")]
         segment_blocks: u64,
@@ -50,6 +53,9 @@ pub(crate) enum DevnetCommand {
         /// Length of a settlement period, and of its dispute window. [default: 30 days, and 3 days]
         #[arg(long, value_parser = parse_duration, value_name = "TIME")]
         settlement_period: Option<std::time::Duration>,
+        /// Create and list WMALL, give each merchant a million, and shorten auctions, votes and periods to seconds.
+        #[arg(long)]
+        equity: bool,
         /// Number of zones to spread the data nodes over. [default: one zone per node]
         #[arg(long)]
         zones: Option<u32>,
@@ -145,12 +151,14 @@ pub(crate) async fn run(context: &Context, command: DevnetCommand) -> Result<(),
             data,
             validators,
             gateway,
+            explorer,
             segment_blocks,
             snapshot_blocks,
             archive_bound,
             protocol,
             merchants,
             settlement_period,
+            equity,
             zones,
             disk_bytes,
             condemned_grace,
@@ -170,6 +178,7 @@ pub(crate) async fn run(context: &Context, command: DevnetCommand) -> Result<(),
                 data,
                 validators,
                 gateways: gateway,
+                explorer,
                 zones,
                 settings: Settings {
                     max_bytes: disk_bytes,
@@ -185,6 +194,8 @@ pub(crate) async fn run(context: &Context, command: DevnetCommand) -> Result<(),
                     protocol,
                     merchants,
                     settlement_period,
+                    equity,
+                    dashboard_downloads: true,
                     ..Settings::default()
                 },
                 schemes,
@@ -222,6 +233,7 @@ fn row(node: &NodeView) -> Vec<String> {
         NodeKind::MetadataNode { .. } => "metadata".to_string(),
         NodeKind::DataNode { zone } => format!("data in {zone}"),
         NodeKind::Gateway => "gateway".into(),
+        NodeKind::Explorer => "explorer".into(),
         NodeKind::Validator { rpc } => format!("validator, RPC at {rpc}"),
     };
     let running = if node.running { "yes" } else { "no" };

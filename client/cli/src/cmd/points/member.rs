@@ -24,6 +24,8 @@ pub(crate) enum RoleArg {
     MarketMaker,
     Broker,
     Arbiter,
+    Holder,
+    Community,
 }
 
 impl From<RoleArg> for Role {
@@ -34,6 +36,8 @@ impl From<RoleArg> for Role {
             RoleArg::MarketMaker => Self::MarketMaker,
             RoleArg::Broker => Self::Broker,
             RoleArg::Arbiter => Self::Arbiter,
+            RoleArg::Holder => Self::Holder,
+            RoleArg::Community => Self::Community,
         }
     }
 }

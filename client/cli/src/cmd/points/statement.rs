@@ -8,6 +8,7 @@ use serde::Serialize;
 use wmall_chain_api::Hex;
 use wmall_chain_runtime::settlement::{LineKind, Period, Statement};
 use wmall_ledger::AccountId;
+use wmall_till::inert;
 
 use super::merchant::{fields, name_of, point};
 use crate::output::{printable, table, time};
@@ -98,14 +99,6 @@ impl From<&Statement> for Shown {
     }
 }
 
-/// Keeps a spreadsheet from running text as a formula, also if it splits cells at semicolons.
-fn inert(text: &str) -> String {
-    let is_formula =
-        |part: &str| part.trim_start_matches([' ', '"']).starts_with(['=', '+', '-', '@', '\t', '\r']);
-    Vec::from_iter(text.split(';').map(|part| format!("{}{part}", if is_formula(part) { "'" } else { "" })))
-        .join(";")
-}
-
 impl Shown {
     pub(crate) const COLUMNS: &[&str] = &["merchant", "period", "from", "until", "net", "state", "dispute"];
 
@@ -177,19 +170,5 @@ impl Shown {
             out.write_record(start.iter().chain(&row))?;
         }
         out.into_inner().map_err(csv::IntoInnerError::into_error)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn text_never_starts_a_formula() {
-        for (text, cell) in
-            [("=1+1", "'=1+1"), (" @a", "' @a"), ("-2", "'-2"), ("a;+b", "a;'+b"), ("a-b; c", "a-b; c")]
-        {
-            assert_eq!(inert(text), cell);
-        }
     }
 }

@@ -7,13 +7,13 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand, ValueEnum};
 use schemars::JsonSchema;
 use serde::Serialize;
+use wmall_chain_runtime::error_code;
 use wmall_client::{RecordError, Recording};
 use wmall_runtime::tls::TlsFiles;
 use wmall_till::{Columns, Connector, ConnectorOptions, DecimalMark, Export, Per, Till, TillError, Totals};
 
 use super::merchant::{MerchantOf, SecretArgs, program_of};
 use crate::cmd::chain::account::load;
-use crate::cmd::chain::receipt::error_code;
 use crate::cmd::context::Context;
 use crate::exit::Failure;
 use crate::output::line;
@@ -44,7 +44,7 @@ impl TillArgs {
         };
         let (key, chain) = (load(self.key.as_deref().ok_or_else(missing)?)?, context.chain()?);
         let program = program_of(&chain, self.merchant.as_ref(), Some(&key)).await?;
-        Ok(Till { secret: self.secret.checked(&program, Some(&key))?, chain, key, program })
+        Ok(Till { secret: self.secret.checked(&program, Some(&key))?, chain: chain.into(), key, program })
     }
 }
 

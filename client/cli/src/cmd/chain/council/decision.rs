@@ -3,10 +3,14 @@
 use schemars::JsonSchema;
 use serde::Serialize;
 use wmall_chain_api::{Hex, ParametersView};
+use wmall_chain_runtime::Modules;
 use wmall_chain_runtime::council::Act;
+use wmall_chain_runtime::equity;
 use wmall_chain_runtime::point::POINT_DECIMALS;
+use wmall_chain_runtime::wmall::DECIDING_MODULES;
 use wmall_chain_runtime::{decode_act, members, reserve};
 use wmall_client::ChainClient;
+use wmall_ledger::Runtime;
 use wmall_ledger::json::{Decimal, DecimalPairs};
 use wmall_ledger::{AccountId, AssetId, Transaction, Unsigned, decode, show_key};
 
@@ -59,7 +63,7 @@ enum ShownAct {
         #[serde(with = "Decimal")]
         units: u64,
     },
-    /// An action of the module `members` or `reserve`.
+    /// An action of another module.
     Module {
         name: &'static str,
         action: serde_json::Value,
@@ -67,10 +71,30 @@ enum ShownAct {
     },
 }
 
-/// Describes a decision about members or the reserve, with all its figures.
-fn of_points(unsigned: &Unsigned) -> Option<ShownAct> {
-    let (name, action) =
-        decode_act(&unsigned.body).filter(|(name, _)| ["members", "reserve"].contains(name))?;
+/// Lists the accounts and keys of a decision about WMALL.
+fn of_equity(act: &equity::Act) -> String {
+    let keys = |committee: &equity::Committee| -> String {
+        let lines = committee.keys.iter().map(|key| format!("\ncommittee  {}", show_key(key)));
+        lines.chain([format!("\nthreshold  {}", committee.threshold)]).collect()
+    };
+    match act {
+        equity::Act::Create { beneficiaries: to, committee, .. } => {
+            let names = ["financing", "community", "research", "business", "marketing", "team"];
+            let accounts = [to.financing, to.community, to.research, to.business, to.marketing, to.team];
+            let lines = names
+                .iter()
+                .zip(accounts)
+                .map(|(name, account)| format!("\n{name:<11}{}", account.address()));
+            lines.chain([keys(committee)]).collect()
+        }
+        equity::Act::SetCommittee(committee) => keys(committee),
+        _ => String::new(),
+    }
+}
+
+/// Describes a decision of another module, with all its figures.
+fn of_module(unsigned: &Unsigned) -> Option<ShownAct> {
+    let (name, action) = decode_act(&unsigned.body).filter(|(name, _)| DECIDING_MODULES.contains(name))?;
     let point = |units| show_amount(units, POINT_DECIMALS);
     let figures = match (name, decode(&unsigned.body.payload), decode(&unsigned.body.payload)) {
         ("members", Ok(members::Act::Admit { deposit: deposit @ 1.., .. }), _) => {
@@ -83,6 +107,7 @@ fn of_points(unsigned: &Unsigned) -> Option<ShownAct> {
                 show_amount(haircut_bps.into(), 2)
             )
         }
+        ("equity", ..) => decode(&unsigned.body.payload).map(|act| of_equity(&act)).unwrap_or_default(),
         _ => String::new(),
     };
     (unsigned.sender == wmall_ledger::council()).then(|| ShownAct::Module {
@@ -92,18 +117,36 @@ fn of_points(unsigned: &Unsigned) -> Option<ShownAct> {
     })
 }
 
-/// Prints a decision and compares it with the chain's current state. Offline, the comparison is left out.
+/// Whether the association has the council's powers. This is false if no validator responds.
+pub(super) async fn is_handed_over(chain: &ChainClient) -> bool {
+    chain.association().await.is_ok_and(|association| association.since_ms.is_some())
+}
+
+/// Prints a decision.
 pub(super) async fn show(
     context: &Context,
     chain: &ChainClient,
     decision: &Transaction,
 ) -> Result<(), Failure> {
+    let (examined, needs_proposal) = tokio::join!(examine(chain, decision), is_handed_over(chain));
+    let (shown, change) = examined?;
+    context.format.print(&shown, |shown| match needs_proposal {
+        true => format!("{change}\n\nthe association decides; pass the file to `wmall gov propose`"),
+        false => shown.describe(&change),
+    })
+}
+
+/// Returns a decision, and in words what it changes in the chain's current state. Offline, the comparison is left out.
+pub(crate) async fn examine(
+    chain: &ChainClient,
+    decision: &Transaction,
+) -> Result<(Decision, String), Failure> {
     let unsigned = &decision.unsigned;
     let foreign = || Failure::usage("this transaction is not a council decision that this release knows");
     let (council, seats, current) = tokio::join!(chain.council(), chain.validators(), chain.parameters());
     let same_seats = |act| (act, Vec::new(), Some(Vec::new()));
     let (act, added, removed) = match Act::of(&unsigned.body) {
-        None => same_seats(of_points(unsigned).ok_or_else(foreign)?),
+        None => same_seats(of_module(unsigned).ok_or_else(foreign)?),
         Some(Act::Membership { keys, joining }) => {
             let address =
                 |key| joining.iter().find(|ready| ready.key == key).map(|ready| ready.address.clone());
@@ -125,8 +168,11 @@ pub(super) async fn show(
         Some(Act::Permit { account, permitted }) => same_seats(ShownAct::Permit { account, permitted }),
         Some(Act::SpendFees { asset, to, units }) => same_seats(ShownAct::SpendFees { asset, to, units }),
     };
-    let labels =
-        Labels::of(chain, if let ShownAct::SpendFees { asset, .. } = act { Some(asset) } else { None }).await;
+    let labels = match &act {
+        ShownAct::SpendFees { asset, .. } => Labels::of(chain, [*asset]).await,
+        ShownAct::Module { summary, .. } => Labels::of_texts(chain, [summary]).await,
+        _ => Labels::of(chain, []).await,
+    };
     let shown = Decision {
         id: unsigned.id().into(),
         valid_until_ms: unsigned.valid_until_ms,
@@ -138,21 +184,26 @@ pub(super) async fn show(
         removed,
         act,
     };
-    context.format.print(&shown, |shown| shown.describe(current.as_ref().ok(), &labels))
+    let change = shown.change(current.as_ref().ok(), &labels);
+    Ok((shown, change))
 }
 
 impl Decision {
-    fn describe(&self, current: Option<&ParametersView>, labels: &Labels) -> String {
-        let change = match &self.act {
-            ShownAct::Module { summary, .. } => summary.clone(),
+    fn change(&self, current: Option<&ParametersView>, labels: &Labels) -> String {
+        let meaning =
+            |name: &str| Modules.parameters().iter().find(|one| one.name == name).map_or("", |one| one.about);
+        match &self.act {
+            ShownAct::Module { summary, .. } => labels.apply(summary),
             ShownAct::Validators(seats) => self.describe_validators(seats),
             ShownAct::Parameters(next) => describe_parameters(current, next),
             ShownAct::Upgrade(protocol) => {
                 format!("activate protocol {protocol} with a new epoch; this cannot be undone")
             }
             ShownAct::ModuleParameters(changes) => table(
-                &["parameter", "value"],
-                changes.iter().map(|(name, value)| vec![name.escape_debug().to_string(), value.to_string()]),
+                &["parameter", "value", "meaning"],
+                changes.iter().map(|(name, value)| {
+                    vec![name.escape_debug().to_string(), value.to_string(), meaning(name).into()]
+                }),
             ),
             ShownAct::Permit { account, permitted: true } => {
                 format!("grant a permit to {}", account.address())
@@ -161,7 +212,10 @@ impl Decision {
             ShownAct::SpendFees { asset, to, units } => {
                 format!("pay {} of the collected fees to {}", labels.show(*asset, *units), to.address())
             }
-        };
+        }
+    }
+
+    fn describe(&self, change: &str) -> String {
         let (signed, needed) = (self.signed_by.len(), self.needed);
         let (expiry, next) = if self.valid_until_ms < wmall_runtime::clock::now_ms() {
             ("expired", "draft it again")

@@ -16,15 +16,19 @@ use wmall_ledger::{Body, MAX_LANES, Transaction, decode, encode, show_key};
 use wmall_rbft::{Epoch, PublicKey, ValidatorSet};
 
 use super::account::{Recipient, SignArgs, load, parse_key};
+use super::amount::with_amounts;
 use super::amount::{AmountArgs, AssetOf};
+use super::draft::check_replaceable;
 use crate::cmd::context::Context;
 use crate::cmd::files::{read, replace};
 use crate::exit::Failure;
 use crate::output::line;
 use decision::show;
 use parameters::parameter_rows;
+use wmall_chain_runtime::electorate_of;
+use wmall_chain_runtime::wmall::NEEDS_PROPOSAL;
 
-pub(crate) use self::decision::Decision;
+pub(crate) use self::decision::{Decision, examine};
 pub(crate) use self::parameters::AllParameters;
 pub(crate) use self::upgrade::check_upgrade;
 
@@ -223,14 +227,17 @@ async fn check_member(chain: &ChainClient, key: &KeyFile, force: bool) -> Result
         .hint(hint))
 }
 
-/// Rejects a decision that lacks signatures.
+/// Rejects a decision or a draft that lacks signatures.
 pub(crate) fn check_signed(transaction: &Transaction) -> Result<(), Failure> {
     let (signed, needed) = (transaction.signatures.len(), usize::from(transaction.unsigned.signatures));
-    if signed >= needed || transaction.unsigned.sender != wmall_ledger::council() {
+    if signed >= needed {
         return Ok(());
     }
-    Err(Failure::check("refused", format!("the decision has {signed} of {needed} signatures"))
-        .hint("have more council members sign it with `wmall chain council sign`"))
+    let (what, hint) = match transaction.unsigned.sender == wmall_ledger::council() {
+        true => ("decision", "have more council members sign it with `wmall chain council sign`"),
+        false => ("draft", "have the others sign it with `wmall chain draft sign`"),
+    };
+    Err(Failure::check("refused", format!("the {what} has {signed} of {needed} signatures")).hint(hint))
 }
 
 /// Prints how a parameter decision differs from the current parameters. This reveals if it would undo a
@@ -291,7 +298,7 @@ fn next_lane(context: &Context, chain: &ChainClient) -> Result<u8, Failure> {
 
 fn invalid_draft(reason: impl std::fmt::Display) -> Failure {
     Failure::check("invalid_draft", format!("{reason}; no draft was written"))
-        .hint("`wmall chain seats` and `wmall chain council parameters` show the current values")
+        .hint("check the values against the chain's state, and draft it again")
 }
 
 /// Drafts a decision, and rejects it if it could not execute.
@@ -304,7 +311,8 @@ async fn draft(chain: &ChainClient, body: Body, lane: u8) -> Result<Transaction,
         Some(reason) if simulated.code == Code::ChangeDue as u16 => {
             eprintln!("warning: {reason}; this draft starts from the current validators");
         }
-        Some(reason) => return Err(invalid_draft(reason)),
+        Some(_) if simulated.code == NEEDS_PROPOSAL && electorate_of(&decision.unsigned.body).is_some() => {}
+        Some(reason) => return Err(invalid_draft(with_amounts(chain, reason).await)),
         None => {}
     }
     Ok(decision)
@@ -320,16 +328,6 @@ async fn save_draft(
     replace(out, &encode(decision))?;
     context.confirm(format!("created {}", out.display()));
     show(context, chain, decision).await
-}
-
-/// Rejects an output path that holds something other than a `T`, such as a key.
-fn check_replaceable<T: bincode::Decode<()>>(out: &Path) -> Result<(), Failure> {
-    if !out.metadata().is_ok_and(|meta| meta.is_file() && meta.len() > 0) || decode::<T>(&read(out)?).is_ok()
-    {
-        return Ok(());
-    }
-    Err(Failure::usage(format!("{} is a different kind of file, so it was not overwritten", out.display()))
-        .hint("choose another --out"))
 }
 
 fn read_decision(file: &Path) -> Result<Transaction, Failure> {

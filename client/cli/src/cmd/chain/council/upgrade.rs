@@ -1,12 +1,14 @@
 //! Collects the validators' announcements for an upgrade of the protocol.
 
 use wmall_chain_runtime::council::{Act, Support};
+use wmall_chain_runtime::wmall::faulty;
 use wmall_client::ChainClient;
 use wmall_ledger::{Body, decode, show_key};
 
+use super::decision::is_handed_over;
 use crate::exit::Failure;
 
-/// Returns the decision that activates the next version, if every validator announces support for it now.
+/// Returns the decision that activates the next version, if enough validators announce support for it now.
 pub(super) async fn collect(chain: &ChainClient) -> Result<Act, Failure> {
     let (seats, id) = (chain.validators().await?.seats, chain.genesis().id());
     let statuses: Vec<_> = chain.statuses().await.into_iter().filter_map(|(_, status)| status.ok()).collect();
@@ -19,6 +21,7 @@ pub(super) async fn collect(chain: &ChainClient) -> Result<Act, Failure> {
         );
     }
     let (protocol, mut support, mut lacking) = (current.saturating_add(1), Vec::new(), Vec::new());
+    let tolerated = if is_handed_over(chain).await { faulty(seats.len()) } else { 0 };
     for seat in seats {
         let status = statuses.iter().find(|status| status.key == seat.key);
         let announced =
@@ -29,7 +32,10 @@ pub(super) async fn collect(chain: &ChainClient) -> Result<Act, Failure> {
             (None, None) => lacking.push(format!("{} does not respond", show_key(&seat.key.0))),
         }
     }
-    if lacking.is_empty() {
+    if lacking.len() <= tolerated {
+        lacking.iter().for_each(|why| {
+            eprintln!("warning: {why}; a validator with an older release stops at the upgrade")
+        });
         return Ok(Act::Upgrade { protocol, support });
     }
     Err(Failure::refused(format!("not every validator supports protocol {protocol}: {}", lacking.join("; ")))

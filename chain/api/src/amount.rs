@@ -1,0 +1,29 @@
+//! Amounts as people write them, with an asset's decimals.
+
+/// Converts an amount such as `2.50` to units. The error is a message for the user.
+pub fn parse_amount(text: &str, decimals: u8) -> Result<u64, String> {
+    let (whole, fraction) = text.trim().split_once('.').unwrap_or((text.trim(), ""));
+    let width = usize::from(decimals);
+    let why = if text.contains(',') {
+        format!("{text:?} has a comma, which is ambiguous between thousands and decimals; write 1000 or 2.50")
+    } else if whole.len() + fraction.len() == 0
+        || !whole.bytes().chain(fraction.bytes()).all(|byte| byte.is_ascii_digit())
+    {
+        format!("{text:?} is not an amount; write digits with an optional point, such as 2.50")
+    } else if fraction.len() > width {
+        format!("{text:?} has too many decimals: the asset has {decimals}")
+    } else {
+        match format!("0{whole}{fraction:0<width$}").parse() {
+            Ok(units) => return Ok(units),
+            Err(_) => format!("{text:?} is too large: the maximum is {}", show_amount(u64::MAX, decimals)),
+        }
+    };
+    Err(why)
+}
+
+/// Formats units with all of an asset's decimals.
+pub fn show_amount(units: u64, decimals: u8) -> String {
+    let digits = format!("{units:0>width$}", width = usize::from(decimals) + 1);
+    let (whole, fraction) = digits.split_at(digits.len() - usize::from(decimals));
+    if decimals == 0 { digits } else { format!("{whole}.{fraction}") }
+}

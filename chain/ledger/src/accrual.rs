@@ -1,0 +1,116 @@
+//! Income that accrues to the holders of one asset, in proportion to their balances and the time they hold them.
+//!
+//! A module adds income to the **stream**, which releases it evenly until a given time. The stream's index is the total
+//! released per unit, and each holder's [`Share`] is brought up to date just before its balance changes. The cost of a
+//! change therefore does not depend on the number of holders. The ledger only counts; the module keeps the funds.
+
+use bincode::{Decode, Encode};
+use wmall_rbft::Time;
+
+use crate::ids::{AccountId, AssetId};
+use crate::money;
+use crate::state::Overlay;
+use crate::table::Table;
+
+/// The chain's stream of income, if a module has opened one. Needs protocol 3.
+pub const STREAM: Table<(), Stream> = Table::new(0, "stream");
+/// The holders' shares, by [`AccountId::prefix`].
+pub const SHARES: Table<[u8; 16], Share> = Table::new(0, "shares");
+
+/// The number of fractional bits in the index, and in what a share has accrued.
+const FRACTION: u32 = 64;
+
+/// The income of an asset's holders.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct Stream {
+    /// The module that adds the income and pays it out.
+    pub module: u16,
+    /// The asset whose holders earn.
+    pub asset: AssetId,
+    /// The prefixes of the module accounts whose balances do not earn.
+    pub idle: Vec<[u8; 16]>,
+    /// The units that earn.
+    pub earning: u64,
+    /// The income released so far per unit, with 64 fractional bits. It wraps around.
+    pub index: u128,
+    /// The income that is released between `from_ms` and `until_ms`.
+    pub pending: u64,
+    /// The time up to which `index` is computed.
+    pub from_ms: u64,
+    /// The time by which all of `pending` is released.
+    pub until_ms: u64,
+}
+
+/// A holder's part of the stream.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Share {
+    /// The units that earn for the holder although an idle account has them.
+    pub deposited: u64,
+    /// The stream's index when `accrued` was computed.
+    pub index: u128,
+    /// The unclaimed income, with 64 fractional bits.
+    pub accrued: u128,
+}
+
+impl Stream {
+    /// Releases the income up to `now`. While no unit earns, the income waits for the next funding.
+    pub(crate) fn advance(&mut self, now: Time) {
+        let elapsed = now.0.min(self.until_ms).saturating_sub(self.from_ms);
+        let share = u128::from(self.pending).saturating_mul(elapsed.into());
+        let released = share.checked_div(self.until_ms.saturating_sub(self.from_ms).into()).unwrap_or(0);
+        if let Some(step) = (released << FRACTION).checked_div(self.earning.into()) {
+            self.index = self.index.wrapping_add(step);
+            self.pending = self.pending.saturating_sub(released as u64);
+        }
+        self.from_ms = self.from_ms.max(now.0);
+    }
+
+    pub(crate) fn is_idle(&self, account: &AccountId) -> bool {
+        self.idle.contains(&account.prefix())
+    }
+
+    /// Returns a share as of the stream's index. `balance` has not changed since the share was stored.
+    pub(crate) fn settled(&self, share: Option<Share>, balance: u64) -> Share {
+        let share = share.unwrap_or_default();
+        let units = u128::from(balance.saturating_add(share.deposited));
+        let earned = units.saturating_mul(self.index.wrapping_sub(share.index));
+        Share { index: self.index, accrued: share.accrued.saturating_add(earned), ..share }
+    }
+
+    /// Returns an account's share as of the stream's index.
+    pub(crate) fn share(&self, state: &Overlay<'_>, account: &AccountId) -> Share {
+        self.settled(
+            state.get(&SHARES, &account.prefix()),
+            money::holding(state, account, self.asset).balance,
+        )
+    }
+}
+
+impl Share {
+    /// Removes the whole units of accrued income, and returns them.
+    pub(crate) fn take(&mut self) -> u64 {
+        let units = (self.accrued >> FRACTION) as u64;
+        self.accrued &= u128::from(u64::MAX);
+        units
+    }
+}
+
+/// Must be called just before `units` of an asset leave `from` and reach `to`. An issue has no `from`, and a burn no
+/// `to`. If the move then fails, the caller must discard the changes.
+pub(crate) fn before_move(
+    state: &mut Overlay<'_>,
+    (protocol, now): (u16, Time),
+    (from, to): (Option<&AccountId>, Option<&AccountId>),
+    (asset, units): (AssetId, u64),
+) {
+    let stream = if protocol >= 3 { state.get(&STREAM, &()) } else { None };
+    let Some(mut stream) = stream.filter(|stream| stream.asset == asset) else { return };
+    stream.advance(now);
+    let [from, to] = [from, to].map(|account| account.filter(|account| !stream.is_idle(account)));
+    for account in from.into_iter().chain(to) {
+        state.put(&SHARES, &account.prefix(), &stream.share(state, account));
+    }
+    stream.earning =
+        stream.earning.saturating_sub(from.map_or(0, |_| units)).saturating_add(to.map_or(0, |_| units));
+    state.put(&STREAM, &(), &stream);
+}

@@ -1,0 +1,78 @@
+//! The calls with which a module pays income to the holders of an asset. They need protocol 3.
+
+use wmall_rbft::Time;
+
+use super::Context;
+use crate::accrual::{SHARES, STREAM, Stream};
+use crate::fault::Fault;
+use crate::ids::{AccountId, AssetId};
+use crate::money::MoneyError;
+
+impl Context<'_, '_> {
+    /// Opens the chain's only stream of income, for the holders of a new asset. The accounts in `idle` earn nothing.
+    ///
+    /// # Errors
+    ///
+    /// [`Fault::Forbidden`] if there is a stream, the asset has a supply, or the module does not act for its issuer.
+    pub fn open_stream(&mut self, asset: AssetId, idle: &[AccountId]) -> Result<(), MoneyError> {
+        let supply = self.of_issuer(asset)?.supply;
+        self.step(|this| this.protocol >= 3 && supply == 0 && this.state.get(&STREAM, &()).is_none())?;
+        let (module, idle) = (self.module, idle.iter().map(AccountId::prefix).collect());
+        let stream =
+            Stream { module, asset, idle, earning: 0, index: 0, pending: 0, from_ms: 0, until_ms: 0 };
+        self.state.put(&STREAM, &(), &stream);
+        Ok(())
+    }
+
+    /// Returns the stream as of this block, if the module `may` change it.
+    fn stream(&mut self, may: impl FnOnce(&Self, &Stream) -> bool) -> Result<Stream, Fault> {
+        let stream = self.state.get(&STREAM, &());
+        self.step(|this| stream.as_ref().is_some_and(|stream| may(this, stream)))?;
+        let mut stream = stream.ok_or(Fault::Forbidden)?;
+        stream.advance(self.time);
+        Ok(stream)
+    }
+
+    /// Adds income, and releases all pending income evenly from now until `until`.
+    ///
+    /// # Errors
+    ///
+    /// [`Fault::Forbidden`] unless the module has opened the stream.
+    pub fn fund_stream(&mut self, units: u64, until: Time) -> Result<(), Fault> {
+        let mut stream = self.stream(|this, stream| stream.module == this.module)?;
+        (stream.pending, stream.until_ms) = (stream.pending.saturating_add(units), until.0);
+        self.state.put(&STREAM, &(), &stream);
+        Ok(())
+    }
+
+    /// Returns the income that an account has accrued, and resets it. The module must pay it.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::fund_stream`], and if the account is idle.
+    pub fn take_accrued(&mut self, account: &AccountId) -> Result<u64, Fault> {
+        let stream = self.stream(|this, stream| stream.module == this.module && !stream.is_idle(account))?;
+        let mut share = stream.share(self.state, account);
+        let units = share.take();
+        self.state.put(&SHARES, &account.prefix(), &share);
+        self.state.put(&STREAM, &(), &stream);
+        Ok(units)
+    }
+
+    /// Lets `units` in the module's idle account `pot` earn for `owner`, instead of the units set before.
+    ///
+    /// # Errors
+    ///
+    /// [`Fault::Forbidden`] unless `pot` is idle and belongs to the module, and `owner` is not idle.
+    pub fn set_deposited(&mut self, pot: &AccountId, owner: &AccountId, units: u64) -> Result<(), Fault> {
+        let mut stream = self.stream(|this, stream| {
+            this.pots.contains(pot) && stream.is_idle(pot) && !stream.is_idle(owner)
+        })?;
+        let mut share = stream.share(self.state, owner);
+        stream.earning = stream.earning.saturating_sub(share.deposited).saturating_add(units);
+        share.deposited = units;
+        self.state.put(&SHARES, &owner.prefix(), &share);
+        self.state.put(&STREAM, &(), &stream);
+        Ok(())
+    }
+}

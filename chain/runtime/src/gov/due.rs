@@ -1,0 +1,23 @@
+//! The module's scheduled actions.
+
+use bincode::{Decode, Encode};
+use wmall_ledger::AccountId;
+use wmall_rbft::PublicKey;
+
+#[derive(Encode, Decode)]
+pub(super) enum Due {
+    Unlock(AccountId),
+    OpenRollCall(u64),
+    CloseRollCall,
+    /// Repeats a step of the rotation that had to wait, if these are still the validators.
+    Rotate(Vec<PublicKey>),
+    OpenElection,
+    CloseElection,
+    Tally(u64),
+    Enact(u64),
+    /// Runs after `Enact`, and marks the proposal as failed if that action was rolled back.
+    Review {
+        proposal: u64,
+        due_ms: u64,
+    },
+}

@@ -1,0 +1,20 @@
+//! Makes a validator sign conflicting votes, for tests with real processes.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use wmall_rbft::{ChainId, Digest, Message, Signer, Vote};
+
+static EQUIVOCATES: AtomicBool = AtomicBool::new(false);
+
+/// Makes this process follow each of its commit votes with one for another block.
+pub fn begin_equivocating() {
+    EQUIVOCATES.store(true, Ordering::Relaxed);
+}
+
+/// Returns the vote to send after `message`, if any.
+pub(super) fn conflicting(message: &Message, chain: &ChainId, signer: &dyn Signer) -> Option<Message> {
+    let Message::Commit(signed) = message else { return None };
+    let vote =
+        EQUIVOCATES.load(Ordering::Relaxed).then_some(Vote { digest: Digest([0xee; 32]), ..signed.vote })?;
+    Some(Message::Commit(vote.sign(chain, signed.seat, signer)))
+}

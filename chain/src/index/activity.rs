@@ -1,0 +1,147 @@
+//! Reads a page of a feed, and computes its running balances.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use wmall_chain_api::{
+    ActivityEntry, ActivityFilter, ActivityView, Bytes, ChangeView, Direction, Feed, PlaceView,
+};
+use wmall_ledger::{AccountId, AssetId, Reader, StateError, encode};
+use wmall_rbft::Sequence;
+
+use super::feeds::{AFTER_SCHEDULED, Deltas};
+use super::store::{Index, transactions};
+use crate::storage::reader::BlockReader;
+
+/// Maximum number of entries that one page's filter examines, and that are summed for its balances.
+const MAX_FILTERED: usize = 100_000;
+const MAX_SUMMED: usize = 1_000_000;
+/// How long a page waits for the index to reach the state from which its balances are computed.
+const INDEX_WAIT: Duration = Duration::from_secs(2);
+
+type Page = Vec<(PlaceView, Deltas)>;
+
+fn matches(filter: &ActivityFilter, deltas: &Deltas) -> bool {
+    let fits = |(asset, units): (&AssetId, &i128)| {
+        filter.asset.is_none_or(|wanted| wanted == asset.0)
+            && filter.direction.is_none_or(|wanted| (wanted == Direction::In) == (*units > 0))
+    };
+    filter.asset.is_none() && filter.direction.is_none() || deltas.iter().any(fits)
+}
+
+fn after_block(height: u64) -> PlaceView {
+    PlaceView { height: height + 1, index: 0 }
+}
+
+fn failed(error: impl ToString) -> StateError {
+    StateError(error.to_string())
+}
+
+impl Index {
+    /// Returns up to `max` entries up to block `stable`, and the position before which the next page starts.
+    fn select(
+        &self,
+        (of, filter): (Feed, ActivityFilter),
+        stable: u64,
+        max: usize,
+    ) -> Result<(Page, Option<PlaceView>), StateError> {
+        let newest = after_block(stable);
+        let (mut page, mut last) = (Page::new(), filter.before.map_or(newest, |before| before.min(newest)));
+        for (examined, entry) in self.feed(of, last).enumerate() {
+            let (rank, deltas) = entry?;
+            if rank.height < filter.from_height {
+                break;
+            }
+            if page.len() == max || examined == MAX_FILTERED {
+                return Ok((page, Some(last)));
+            }
+            last = rank;
+            if matches(&filter, &deltas) {
+                page.push((rank, deltas));
+            }
+        }
+        Ok((page, None))
+    }
+
+    /// Returns each entry's changes with the balances after it, given the `balances` after block `head`.
+    fn with_balances(
+        &self,
+        (of, page): (Feed, &Page),
+        (head, mut balances): (u64, Deltas),
+    ) -> Result<Vec<Vec<ChangeView>>, StateError> {
+        let mut newer =
+            self.feed(of, after_block(head)).take(if self.next() > head { MAX_SUMMED } else { 0 });
+        let mut all = Vec::new();
+        for (rank, deltas) in page {
+            let mut after = Deltas::new();
+            for entry in newer.by_ref() {
+                let (found, undone) = entry?;
+                if found == *rank {
+                    after.clone_from(&balances);
+                }
+                for (asset, units) in undone {
+                    balances.entry(asset).and_modify(|balance| *balance -= units);
+                }
+                if found <= *rank {
+                    break;
+                }
+            }
+            let change = |(asset, units): (&AssetId, &i128)| {
+                ChangeView::new(
+                    asset.0,
+                    *units,
+                    after.get(asset).and_then(|balance| (*balance).try_into().ok()),
+                )
+            };
+            all.push(deltas.iter().map(change).collect());
+        }
+        Ok(all)
+    }
+
+    /// Returns up to `max` final entries of a feed, newest first.
+    pub(crate) async fn activity(
+        self: Arc<Self>,
+        reader: &BlockReader,
+        (of, filter): (Feed, ActivityFilter),
+        max: usize,
+    ) -> Result<ActivityView, StateError> {
+        let (ledger, index, mut indexed) = (reader.ledger.clone(), self.clone(), self.changes());
+        let stable = ledger.heights().stable;
+        drop(tokio::time::timeout(INDEX_WAIT, indexed.wait_for(|(_, next)| *next > stable)).await);
+        let select = move || {
+            let (page, next) = index.select((of, filter), stable, max)?;
+            let (state, mut balances) = (ledger.state(), Deltas::new());
+            for asset in page.iter().flat_map(|(_, deltas)| deltas.keys()) {
+                let units = match of {
+                    Feed::Account(id) => {
+                        Reader(&*state).holding(&AccountId(id.0), *asset)?.map(|held| held.balance)
+                    }
+                    _ => Reader(&*state).asset(*asset)?.map(|asset| asset.supply),
+                };
+                balances.insert(*asset, units.unwrap_or(0).into());
+            }
+            Ok::<_, StateError>((page, next, (state.head().sequence.0, balances)))
+        };
+        let (page, next, current) = reader.workers.users.run(select).await.map_err(failed)??;
+        drop(tokio::time::timeout(INDEX_WAIT, indexed.wait_for(|(_, next)| *next > current.0)).await);
+        let (ranks, first_indexed) = (Vec::from_iter(page.iter().map(|(rank, _)| *rank)), self.first());
+        let changes = reader.workers.users.run(move || self.with_balances((of, &page), current));
+        let (mut changes, mut entries) = (changes.await.map_err(failed)??.into_iter(), Vec::new());
+        for ranks in ranks.chunk_by(|one, other| one.height == other.height) {
+            let height = ranks.first().map_or(0, |rank| rank.height);
+            let missing = || StateError(format!("block {height} is not available on this validator"));
+            let block = reader.read_block(Sequence(height)).await?.ok_or_else(missing)?;
+            let all = transactions(&block)?;
+            for at in ranks.iter().map(|rank| (rank.index & !AFTER_SCHEDULED) as usize) {
+                entries.push(ActivityEntry {
+                    height,
+                    time_ms: block.header.time.0,
+                    transaction: all.get(at).map(|transaction| Bytes(encode(transaction))),
+                    receipt: Bytes(encode(block.receipts.get(at).ok_or_else(missing)?)),
+                    changes: changes.next().unwrap_or_default(),
+                });
+            }
+        }
+        Ok(ActivityView { entries, next, first_indexed })
+    }
+}

@@ -1,0 +1,65 @@
+//! The index entries of feeds, which sort newest first and carry each transaction's net balance changes.
+//!
+//! The index stores no balances, because it can start at any block and grow backwards. A running balance is the
+//! current balance less all newer changes.
+
+use std::collections::BTreeMap;
+
+use wmall_chain_api::{Feed, PlaceView};
+use wmall_chain_runtime::exchange;
+use wmall_ledger::{AccountId, AssetId, LedgerEvent, Receipt, encode, fee_pot};
+
+/// A bit in a transaction's position that sorts it after its block's scheduled actions. A block executes those first,
+/// but lists their receipts last.
+pub(super) const AFTER_SCHEDULED: u32 = 1 << 31;
+
+/// Net changes by asset, negative for a debit.
+pub(super) type Deltas = BTreeMap<AssetId, i128>;
+
+pub(super) fn prefix(feed: Feed) -> Vec<u8> {
+    match feed {
+        Feed::Account(id) => [&b"M"[..], &AccountId(id.0).prefix()].concat(),
+        Feed::Supply(asset) => [&b"S"[..], &asset.to_be_bytes()].concat(),
+        Feed::Rates(asset) => [&b"R"[..], &asset.to_be_bytes()].concat(),
+        _ => b"?".into(),
+    }
+}
+
+pub(super) fn key(prefix: &[u8], rank: PlaceView) -> Vec<u8> {
+    [prefix, &(!rank.height).to_be_bytes(), &(!rank.index).to_be_bytes()].concat()
+}
+
+/// Returns the feed entries of a receipt. `accounts` are those that it concerns.
+pub(super) fn entries<'a>(
+    receipt: &Receipt,
+    accounts: impl Iterator<Item = &'a AccountId>,
+    rank: PlaceView,
+) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
+    let of = |account: AccountId| Feed::Account(account.into());
+    let mut all: BTreeMap<_, _> = accounts.map(|account| (prefix(of(*account)), Deltas::new())).collect();
+    for event in receipt.ledger_events() {
+        let (asset, units, sides) = match event {
+            LedgerEvent::Transfer { asset, from, to, units } => (asset, units, [(of(from), -1), (of(to), 1)]),
+            LedgerEvent::Fee { asset, from, units } => (asset, units, [(of(from), -1), (of(fee_pot()), 1)]),
+            LedgerEvent::Issue { asset, to, units } => {
+                (asset, units, [(of(to), 1), (Feed::Supply(asset.0), 1)])
+            }
+            LedgerEvent::Burn { asset, from, units } => {
+                (asset, units, [(of(from), -1), (Feed::Supply(asset.0), -1)])
+            }
+            _ => continue,
+        };
+        for (feed, sign) in sides {
+            *all.entry(prefix(feed)).or_default().entry(asset).or_default() += sign * i128::from(units);
+        }
+    }
+    for event in exchange::Event::of(receipt) {
+        if let exchange::Event::Rate { asset, .. } = event {
+            all.entry(prefix(Feed::Rates(asset.0))).or_default();
+        }
+    }
+    all.into_iter().map(move |(prefix, mut deltas)| {
+        deltas.retain(|_, units| *units != 0);
+        (key(&prefix, rank), encode(&deltas))
+    })
+}

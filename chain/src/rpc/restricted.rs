@@ -1,0 +1,298 @@
+//! The RPC methods for tokens with a role below auditor. Each checks the caller's rights, and then delegates.
+//!
+//! A method that is not implemented here does not exist for such a caller, so new methods are denied by default.
+
+use jsonrpsee::core::{RpcResult, SubscriptionResult, async_trait};
+use jsonrpsee::types::ErrorObjectOwned;
+use jsonrpsee::{Extensions, PendingSubscriptionSink};
+use serde_json::Value;
+use wmall_chain_api::{
+    AccountView, ActivityFilter, ActivityView, ApiCode, BlockView, Bytes, ChainApiServer, DecodedView,
+    EntryView, EstimateView, Feed, Hex, HistoryView, LookupView, ModuleParameterView, ParametersView,
+    PlaceView, ProofView, ReportView, SimulationView, Stage, StatusView, Subject, Submitted, TokenRole,
+    TransactionView, ValidatorsView,
+};
+use wmall_chain_runtime::members::{Offices, offices};
+use wmall_chain_runtime::{Audience, Sight, Viewer, audience_of_query, audience_of_supply};
+use wmall_ledger::{
+    AccountId, AssetId, Reader, Receipt, Transaction, TransactionId, council, decode, encode,
+};
+use wmall_rbft::Sequence;
+
+use super::{Api, error, rejected, unreadable};
+use crate::index::transactions;
+
+pub(super) struct Restricted {
+    api: Api,
+    viewer: Viewer,
+}
+
+fn denied() -> ErrorObjectOwned {
+    error(
+        ApiCode::Denied,
+        "this token's role may not see that; ask the validator's operator for another token",
+    )
+}
+
+fn require(is_allowed: bool) -> RpcResult<()> {
+    is_allowed.then_some(()).ok_or_else(denied)
+}
+
+impl Restricted {
+    /// Looks up the offices of the token's account. They hold for one request, or for the life of a WebSocket.
+    pub(super) async fn new(api: Api, role: TokenRole) -> RpcResult<Self> {
+        let (TokenRole::Holder(account) | TokenRole::Staff(account)) = role else {
+            return Ok(Self { api, viewer: Viewer::default() });
+        };
+        let read = move |api: Api| offices(Reader(&*api.node.ledger.state()), &account).map_err(unreadable);
+        let Offices { merchants, governs } = if matches!(role, TokenRole::Staff(_)) {
+            api.run_blocking(read).await?
+        } else {
+            Offices::default()
+        };
+        Ok(Self {
+            api,
+            viewer: Viewer { accounts: [vec![account], merchants].concat(), governs, is_auditor: false },
+        })
+    }
+
+    /// Requires the right to see an account. The council's keys and nonces are public.
+    fn check_account(&self, Hex(id): Hex) -> RpcResult<()> {
+        require(AccountId(id) == council() || self.viewer.may_see(Audience::Account(AccountId(id))))
+    }
+
+    /// Signatures are not verified in a simulation, so it would reveal the balances of any sender or fee payer.
+    fn check_draft(&self, transaction: &Bytes) -> RpcResult<()> {
+        let Transaction { unsigned, .. } = decode(&transaction.0).map_err(rejected)?;
+        let is_own =
+            |id: AccountId| self.viewer.accounts.contains(&id) || id == council() && self.viewer.governs;
+        require(is_own(unsigned.sender) && unsigned.fee_payer.is_none_or(is_own))
+    }
+
+    fn check_subject(&self, of: &Subject) -> RpcResult<()> {
+        match of {
+            Subject::Account(id) | Subject::Scheduled(id) => {
+                require(self.viewer.accounts.contains(&AccountId(id.0)))
+            }
+            Subject::Topic(_) => Err(denied()),
+        }
+    }
+
+    /// Requires the right to see the whole of an executed transaction.
+    async fn check_transaction(&self, id: Hex) -> RpcResult<()> {
+        let place = self
+            .api
+            .node
+            .mempool
+            .find(&TransactionId(id.0))
+            .and_then(|(_, place)| place)
+            .ok_or_else(denied)?;
+        let mut heights = self.api.node.ledger.subscribe();
+        drop(heights.wait_for(|_| self.api.is_readable(&place)).await);
+        let block = self.api.node.reader.read_block(Sequence(place.height)).await.map_err(unreadable)?;
+        let (block, viewer, at) = (block.ok_or_else(denied)?, self.viewer.clone(), place.index as usize);
+        let check = move |_| {
+            let all = transactions(&block).map_err(unreadable)?;
+            require(
+                viewer.sight(all.get(at).map(|found| &found.unsigned), block.receipts.get(at))
+                    == Sight::Whole,
+            )
+        };
+        self.api.run_blocking(check).await
+    }
+
+    async fn checked(&self, view: TransactionView) -> RpcResult<TransactionView> {
+        if view.height.is_some() {
+            self.check_transaction(view.id).await?;
+        }
+        Ok(view)
+    }
+
+    /// Returns the caller's part of a receipt, unless it may see the whole transaction.
+    fn part_of(&self, transaction: Option<&Bytes>, receipt: Option<&Bytes>) -> Option<Receipt> {
+        let transaction: Option<Transaction> = transaction.and_then(|bytes| decode(&bytes.0).ok());
+        let nothing = Receipt { id: TransactionId([0; 32]), code: 0, fee: 0, events: Vec::new() };
+        let receipt = receipt.and_then(|bytes| decode(&bytes.0).ok()).unwrap_or(nothing);
+        let sight = self.viewer.sight(transaction.as_ref().map(|found| &found.unsigned), Some(&receipt));
+        (sight != Sight::Whole).then(|| self.viewer.own_part(&receipt))
+    }
+
+    fn redact(&self, entry: EntryView) -> EntryView {
+        let Some(part) = self.part_of(Some(&entry.transaction), entry.receipt.as_ref()) else { return entry };
+        let (receipt, decoded) = (Some(Bytes(encode(&part))), Some(DecodedView::new(None, &part)));
+        EntryView {
+            transaction: Bytes(Vec::new()),
+            fee: 0,
+            fee_text: Some("0".into()),
+            receipt,
+            decoded,
+            ..entry
+        }
+    }
+}
+
+#[async_trait]
+impl ChainApiServer for Restricted {
+    async fn status(&self) -> RpcResult<StatusView> {
+        self.api.status().await
+    }
+
+    async fn submit(&self, asked: &Extensions, transactions: Vec<Bytes>) -> RpcResult<Vec<Submitted>> {
+        require(!self.viewer.accounts.is_empty())?;
+        self.api.submit(asked, transactions).await
+    }
+
+    async fn wait(&self, id: Hex, until: Stage, timeout_ms: u64) -> RpcResult<TransactionView> {
+        self.checked(self.api.wait(id, until, timeout_ms).await?).await
+    }
+
+    async fn transaction(&self, id: Hex) -> RpcResult<TransactionView> {
+        self.checked(self.api.transaction(id).await?).await
+    }
+
+    async fn receipt(&self, id: Hex) -> RpcResult<DecodedView> {
+        let view = self.api.receipt(id).await?;
+        self.check_transaction(id).await.map(|()| view)
+    }
+
+    async fn lookup(&self, id: Hex) -> RpcResult<LookupView> {
+        // The reason for a drop can have the sender's nonce or fee.
+        Ok(LookupView { reason: None, ..self.api.lookup(id).await? })
+    }
+
+    /// The proof has the whole batch.
+    async fn order_proof(&self, _: Hex) -> RpcResult<Bytes> {
+        Err(denied())
+    }
+
+    async fn estimate(&self, transaction: Bytes) -> RpcResult<EstimateView> {
+        self.check_draft(&transaction)?;
+        self.api.estimate(transaction).await
+    }
+
+    async fn simulate(&self, transaction: Bytes) -> RpcResult<SimulationView> {
+        self.check_draft(&transaction)?;
+        self.api.simulate(transaction).await
+    }
+
+    async fn block(&self, height: Option<u64>) -> RpcResult<BlockView> {
+        self.api.block(height).await
+    }
+
+    async fn block_proof(&self, _: u64) -> RpcResult<Bytes> {
+        Err(denied())
+    }
+
+    async fn blocks(&self, from: u64, limit: u32) -> RpcResult<Vec<BlockView>> {
+        self.api.blocks(from, limit).await
+    }
+
+    async fn account(&self, id: Hex, after: Option<u32>) -> RpcResult<AccountView> {
+        self.check_account(id)?;
+        self.api.account(id, after).await
+    }
+
+    async fn account_proof(&self, id: Hex) -> RpcResult<ProofView> {
+        self.check_account(id)?;
+        self.api.account_proof(id).await
+    }
+
+    async fn account_page(&self, id: Hex, from: Option<Hex>) -> RpcResult<ProofView> {
+        self.check_account(id)?;
+        require(from.is_none_or(|from| AccountId(from.0).prefix() == AccountId(id.0).prefix()))?;
+        self.api.account_page(id, from).await
+    }
+
+    async fn entry_proof(&self, id: Hex, asset: Option<u32>) -> RpcResult<ProofView> {
+        self.check_account(id)?;
+        self.api.entry_proof(id, asset).await
+    }
+
+    async fn state_proof(&self, key: Hex) -> RpcResult<ProofView> {
+        let viewer = self.viewer.clone();
+        let check =
+            move |api: Api| viewer.may_prove(&key.0, Reader(&*api.node.ledger.state())).map_err(unreadable);
+        require(self.api.run_blocking(check).await?)?;
+        self.api.state_proof(key).await
+    }
+
+    async fn query(&self, module: String, query: Value) -> RpcResult<Value> {
+        // An invalid query goes on, to get its error.
+        require(audience_of_query(&module, &query).is_none_or(|audience| self.viewer.may_see(audience)))?;
+        self.api.query(module, query).await
+    }
+
+    async fn module_parameters(&self) -> RpcResult<Vec<ModuleParameterView>> {
+        self.api.module_parameters().await
+    }
+
+    async fn checkpoint(&self, ends: Option<u64>) -> RpcResult<Bytes> {
+        self.api.checkpoint(ends).await
+    }
+
+    async fn validators(&self) -> RpcResult<ValidatorsView> {
+        self.api.validators().await
+    }
+
+    async fn parameters(&self) -> RpcResult<ParametersView> {
+        self.api.parameters().await
+    }
+
+    async fn history(&self, of: Subject, from: PlaceView, limit: u32) -> RpcResult<HistoryView> {
+        self.check_subject(&of)?;
+        let HistoryView { entries, next } = self.api.history(of, from, limit).await?;
+        Ok(HistoryView { entries: entries.into_iter().map(|entry| self.redact(entry)).collect(), next })
+    }
+
+    async fn activity(&self, of: Feed, filter: ActivityFilter, limit: u32) -> RpcResult<ActivityView> {
+        let audience = move |api: Api| match of {
+            Feed::Account(id) => Ok(Audience::Account(AccountId(id.0))),
+            Feed::Supply(id) => {
+                audience_of_supply(AssetId(id), Reader(&*api.node.ledger.state())).map_err(unreadable)
+            }
+            Feed::Rates(_) => Ok(Audience::Everyone),
+            _ => Ok(Audience::Auditors),
+        };
+        require(self.viewer.may_see(self.api.run_blocking(audience).await?))?;
+        let mut page = self.api.activity(of, filter, limit).await?;
+        for entry in &mut page.entries {
+            if let Some(part) = self.part_of(entry.transaction.as_ref(), Some(&entry.receipt)) {
+                (entry.transaction, entry.receipt) = (None, Bytes(encode(&part)));
+            }
+        }
+        Ok(page)
+    }
+
+    async fn genesis(&self) -> RpcResult<Bytes> {
+        self.api.genesis().await
+    }
+
+    async fn report(&self, _: &Extensions) -> RpcResult<ReportView> {
+        Err(denied())
+    }
+
+    async fn change_setting(&self, _: &Extensions, _: String, _: String) -> RpcResult<()> {
+        Err(denied())
+    }
+
+    async fn discover(&self) -> RpcResult<Value> {
+        self.api.discover().await
+    }
+
+    async fn follow_history(
+        &self,
+        pending: PendingSubscriptionSink,
+        of: Subject,
+        from: PlaceView,
+    ) -> SubscriptionResult {
+        if let Err(why) = self.check_subject(&of) {
+            pending.reject(why).await;
+            return Ok(());
+        }
+        self.api.stream_history(pending, (of, from), |entry| self.redact(entry)).await
+    }
+
+    async fn follow(&self, pending: PendingSubscriptionSink, from: u64) -> SubscriptionResult {
+        self.api.follow(pending, from).await
+    }
+}

@@ -1,0 +1,166 @@
+//! `wmall chain draft`: transactions that need several signatures, such as swaps and those of the foundation.
+
+use std::path::{Path, PathBuf};
+
+use clap::Subcommand;
+use schemars::JsonSchema;
+use serde::Serialize;
+use serde_json::Value;
+use wmall_chain_api::{Hex, KeyFile};
+use wmall_chain_runtime::{decode_act, market, wmall};
+use wmall_client::ChainClient;
+use wmall_ledger::Unsigned;
+use wmall_ledger::json::Decimal;
+use wmall_ledger::{AccountId, Body, Transaction, decode, encode, show_key};
+
+use super::account::{SignArgs, load};
+use super::amount::Labels;
+use super::receipt::summary;
+use crate::cmd::context::Context;
+use crate::cmd::files::{read, replace};
+use crate::exit::Failure;
+use crate::output::time;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum DraftCommand {
+    /// Show what a draft does, and who has signed it.
+    Show {
+        /// File that a command with --draft has written.
+        file: PathBuf,
+    },
+    /// Add your signature to a draft. Read it with `chain draft show` first: it can spend from your account.
+    Sign {
+        #[command(flatten)]
+        sign: SignArgs,
+        /// File that a command with --draft has written.
+        file: PathBuf,
+    },
+}
+
+/// A transaction that waits for signatures.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct Draft {
+    id: Hex,
+    sender: AccountId,
+    summary: String,
+    module: Option<&'static str>,
+    action: Option<Value>,
+    #[serde(with = "Decimal")]
+    max_fee: u64,
+    /// Latest block time at which it can execute, in milliseconds since the Unix epoch.
+    valid_until_ms: u64,
+    /// Number of signatures that it needs.
+    needed: u8,
+    signed_by: Vec<Hex>,
+}
+
+pub(super) fn parse_shared(text: &str) -> Result<AccountId, String> {
+    if text == "foundation" { Ok(wmall::foundation()) } else { text.parse().map_err(|why| format!("{why}")) }
+}
+
+/// Rejects an output path that holds something other than a `T`, such as a key.
+pub(crate) fn check_replaceable<T: bincode::Decode<()>>(out: &Path) -> Result<(), Failure> {
+    if !out.metadata().is_ok_and(|meta| meta.is_file() && meta.len() > 0) || decode::<T>(&read(out)?).is_ok()
+    {
+        return Ok(());
+    }
+    Err(Failure::usage(format!("{} is a different kind of file, so it was not overwritten", out.display()))
+        .hint("choose another file"))
+}
+
+/// Reads a transaction of this chain.
+pub(crate) fn read_draft(chain: &ChainClient, file: &Path) -> Result<Transaction, Failure> {
+    let found = decode::<Transaction>(&read(file)?)
+        .ok()
+        .filter(|found| found.unsigned.chain == chain.genesis().id().0.0);
+    found.ok_or_else(|| Failure::usage(format!("{} is not a draft for this chain", file.display())))
+}
+
+async fn show(context: &Context, chain: &ChainClient, draft: &Transaction) -> Result<(), Failure> {
+    let (unsigned, text) = (&draft.unsigned, summary(&draft.unsigned));
+    let (module, action) = decode_act(&unsigned.body).unzip();
+    let shown = Draft {
+        id: unsigned.id().into(),
+        sender: unsigned.sender,
+        summary: Labels::of_texts(chain, [&text]).await.apply(&text),
+        module,
+        action,
+        max_fee: unsigned.max_fee,
+        valid_until_ms: unsigned.valid_until_ms,
+        needed: unsigned.signatures,
+        signed_by: draft.signatures.iter().map(|signed| Hex(signed.key)).collect(),
+    };
+    context.format.print(&shown, |Draft { id, sender, summary, max_fee, valid_until_ms, needed, signed_by, .. }| {
+        let signers: String = signed_by.iter().map(|key| format!("  signed by {}\n", show_key(&key.0))).collect();
+        let next = if signed_by.len() < (*needed).into() { "sign it with `chain draft sign`" } else { "send it with `chain submit`" };
+        format!(
+            "draft {id}\n  sender    {}\n  action    {summary}\n  fee       at most {max_fee} units\n  expires   {}\n\
+             {signers}{} of {needed} signatures; {next}",
+            sender.address(),
+            time(*valid_until_ms),
+            signed_by.len()
+        )
+    })
+}
+
+/// Returns the account that must sign a swap besides its sender.
+fn other_party(body: &Body) -> Option<AccountId> {
+    match (decode_act(body), decode(&body.payload)) {
+        (Some(("market", _)), Ok(market::Act::Swap { with, .. })) => Some(with),
+        _ => None,
+    }
+}
+
+/// Signs a draft, unless the key belongs to none of the accounts that must sign.
+async fn sign(chain: &ChainClient, draft: &mut Transaction, key: &KeyFile) -> Result<(), Failure> {
+    if draft.signatures.len() >= draft.unsigned.signatures.into() {
+        return Err(Failure::usage("the draft has all its signatures").hint("send it with `chain submit`"));
+    }
+    let Unsigned { sender, fee_payer, body, .. } = &draft.unsigned;
+    for account in [Some(*sender), *fee_payer, other_party(body)].into_iter().flatten() {
+        if chain
+            .keys_of(&account)
+            .await?
+            .map_or(account == key.account(), |keys| keys.contains(&key.public()))
+        {
+            key.add_to(draft);
+            return Ok(());
+        }
+    }
+    Err(Failure::usage(format!(
+        "key {} does not sign for any account in this draft",
+        show_key(&key.public())
+    )))
+}
+
+/// Writes a draft of the key's own account, or of `account`, with the key's signature.
+pub(super) async fn create(
+    context: &Context,
+    chain: &ChainClient,
+    (key, account): (&KeyFile, Option<AccountId>),
+    body: Body,
+    file: &Path,
+) -> Result<(), Failure> {
+    check_replaceable::<Transaction>(file)?;
+    let other = other_party(&body);
+    let mut draft = chain.draft_shared(account.unwrap_or(key.account()), other, body).await?;
+    sign(chain, &mut draft, key).await?;
+    replace(file, &encode(&draft))?;
+    show(context, chain, &draft).await
+}
+
+pub(super) async fn run(
+    context: &Context,
+    chain: &ChainClient,
+    command: DraftCommand,
+) -> Result<(), Failure> {
+    match command {
+        DraftCommand::Show { file } => show(context, chain, &read_draft(chain, &file)?).await,
+        DraftCommand::Sign { sign: args, file } => {
+            let mut draft = read_draft(chain, &file)?;
+            sign(chain, &mut draft, &load(&args.key)?).await?;
+            replace(&file, &encode(&draft))?;
+            show(context, chain, &draft).await
+        }
+    }
+}

@@ -1,0 +1,60 @@
+//! `wmall chain token`.
+
+use std::path::PathBuf;
+
+use clap::{Args, ValueEnum};
+use wmall_chain_api::{Token, TokenRole};
+use wmall_ledger::AccountId;
+
+use crate::cmd::context::Context;
+use crate::exit::Failure;
+use crate::output::line;
+
+#[derive(Debug, Clone, Copy, ValueEnum)]
+enum Role {
+    /// Blocks, assets, rates and coverage.
+    Visitor,
+    /// Also the account given with --account.
+    Holder,
+    /// Also the merchants that have that account on their staff.
+    Staff,
+    /// Everything on the ledger.
+    Auditor,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct TokenArgs {
+    /// Token file, as configured under `[rpc.access]` in validator.toml.
+    file: PathBuf,
+    /// Name of the program or person that will use the token.
+    name: String,
+    /// Also allow reading the validator's settings, metrics and log, and using `wmall node set`.
+    #[arg(long, conflicts_with_all = ["role", "account"])]
+    operator: bool,
+    /// What the token may see.
+    #[arg(long, value_enum, default_value = "auditor")]
+    role: Role,
+    /// Address of the holder's or staff member's own account.
+    #[arg(long)]
+    account: Option<AccountId>,
+}
+
+pub(super) fn create(context: &Context, args: TokenArgs) -> Result<(), Failure> {
+    let TokenArgs { file, name, operator, role, account } = args;
+    let role = match (role, account) {
+        _ if operator => TokenRole::Operator,
+        (Role::Visitor, None) => TokenRole::Visitor,
+        (Role::Auditor, None) => TokenRole::Auditor,
+        (Role::Holder, Some(account)) => TokenRole::Holder(account),
+        (Role::Staff, Some(account)) => TokenRole::Staff(account),
+        _ => {
+            return Err(Failure::usage(
+                "--account is needed for the roles holder and staff, and only for them",
+            ));
+        }
+    };
+    let token =
+        Token::add_with_role(&file, &name, role).map_err(|e| Failure::local("cannot add the token", &e))?;
+    context.confirm(format!("added {name} to {}; the token is shown only once", file.display()));
+    line(&token.to_string())
+}

@@ -1,0 +1,101 @@
+//! The values that pages share, each with its text, its link and its JSON form.
+
+use serde::Serialize;
+use serde_json::{Value, json};
+use wmall_chain_api::show_amount;
+use wmall_chain_runtime::point::POINT_DECIMALS;
+use wmall_dashboard::{Cell, show_time};
+use wmall_ledger::{AccountId, AssetId, TransactionId};
+
+use crate::names::{self, Names, grouped, short};
+
+pub(crate) fn none() -> Cell {
+    Cell::new("", Value::Null)
+}
+
+pub(crate) fn count(number: u64) -> Cell {
+    Cell::new(grouped(number, 0), number).class("number")
+}
+
+/// A time, which JSON has in milliseconds since the Unix epoch.
+pub(crate) fn time(ms: u64) -> Cell {
+    Cell::new(show_time(ms), ms).class("time")
+}
+
+pub(crate) fn block(height: u64) -> Cell {
+    Cell::new(grouped(height, 0), height).link(format!("/blocks/{height}"))
+}
+
+pub(crate) fn id(text: impl ToString) -> Cell {
+    Cell::text(text).class("id")
+}
+
+pub(crate) fn transaction(id: TransactionId) -> Cell {
+    Cell::new(short(&id.to_string()), id.to_string()).class("id").link(format!("/transactions/{id}"))
+}
+
+/// Text that users have written, which may be one long word.
+pub(crate) fn words(text: impl ToString) -> Cell {
+    Cell::text(text).class("words")
+}
+
+/// A state, in the colour of a redundancy grade.
+pub(crate) fn badge(text: &str, grade: &str) -> Cell {
+    Cell::text(text).class(match grade {
+        "stable" => "badge stable",
+        "warning" => "badge warning",
+        _ => "badge danger",
+    })
+}
+
+pub(crate) fn link(text: &str, href: String) -> Cell {
+    Cell::new(text, href.clone()).link(href)
+}
+
+/// Returns the name that a variant has in JSON, with spaces.
+pub(crate) fn name_of(variant: impl Serialize) -> String {
+    json!(variant).as_str().unwrap_or_default().replace('_', " ")
+}
+
+fn amount_json(symbol: &str, units: i128, decimals: u8) -> Value {
+    let amount = show_amount(units.unsigned_abs() as u64, decimals);
+    json!({ "asset": symbol, "units": units.to_string(), "amount": format!("{}{amount}", if units < 0 { "-" } else { "" }) })
+}
+
+/// An amount of POINT.
+pub(crate) fn point(units: impl Into<i128>) -> Cell {
+    let units = units.into();
+    let text = format!("{}{}", if units < 0 { "−" } else { "" }, names::point(units.unsigned_abs() as u64));
+    Cell::new(text, amount_json("POINT", units, POINT_DECIMALS)).class("number")
+}
+
+pub(crate) fn account_path(account: &AccountId) -> String {
+    format!("/accounts/{}", account.address())
+}
+
+impl Names {
+    pub(crate) fn amount_cell(&self, asset: AssetId, units: u64) -> Cell {
+        Cell::new(
+            self.amount(asset, units),
+            amount_json(&self.key(asset), units.into(), self.decimals(asset)),
+        )
+        .class("number")
+    }
+
+    /// A credit, or a debit if `units` is negative.
+    pub(crate) fn change_cell(&self, asset: AssetId, units: i128) -> Cell {
+        let (sign, class) = if units < 0 { ('−', "number") } else { ('+', "number stable") };
+        let text = format!("{sign}{}", self.amount(asset, units.unsigned_abs() as u64));
+        Cell::new(text, amount_json(&self.key(asset), units, self.decimals(asset))).class(class)
+    }
+
+    pub(crate) fn asset_cell(&self, asset: AssetId) -> Cell {
+        Cell::text(self.key(asset)).link(format!("/assets/{}", self.key(asset)))
+    }
+
+    /// An account without a link, because the caller may not see it.
+    pub(crate) fn account_cell(&self, account: &AccountId) -> Cell {
+        let value = json!({ "address": account.address(), "name": self.name(account) });
+        Cell::new(self.who(account), value).class(if self.name(account).is_some() { "words" } else { "id" })
+    }
+}

@@ -1,0 +1,98 @@
+//! The error of a page: an HTTP status, a stable code, the cause, and what to try.
+
+use axum::http::StatusCode;
+use serde_json::{Value, json};
+use wmall_client::ChainError;
+use wmall_dashboard::{Block, Cell, Document};
+
+#[derive(Debug, Clone)]
+pub(crate) struct PageError {
+    pub(crate) status: StatusCode,
+    pub(crate) code: &'static str,
+    pub(crate) reason: String,
+    pub(crate) hint: &'static str,
+}
+
+pub(crate) type Result<T> = std::result::Result<T, PageError>;
+
+pub(crate) fn invalid(reason: impl ToString) -> PageError {
+    PageError {
+        status: StatusCode::BAD_REQUEST,
+        code: "invalid",
+        reason: reason.to_string(),
+        hint: "Correct it and try again.",
+    }
+}
+
+pub(crate) fn not_found(reason: impl ToString) -> PageError {
+    let hint =
+        "Search for a height, a transaction id, an address, a symbol, a merchant's name or a reference.";
+    PageError { status: StatusCode::NOT_FOUND, code: "not_found", reason: reason.to_string(), hint }
+}
+
+pub(crate) fn denied(reason: &str, hint: &'static str) -> PageError {
+    PageError { status: StatusCode::FORBIDDEN, code: "denied", reason: reason.into(), hint }
+}
+
+pub(crate) fn unavailable(code: &'static str, reason: impl ToString) -> PageError {
+    let hint = "Try again in a moment. If this persists, tell the operator; `wmall chain status` shows the validators.";
+    PageError { status: StatusCode::SERVICE_UNAVAILABLE, code, reason: reason.to_string(), hint }
+}
+
+/// Makes a message a sentence.
+pub(crate) fn sentence(text: &str) -> String {
+    let first = text.chars().take(1).flat_map(char::to_uppercase);
+    first.chain(text.trim_end_matches('.').chars().skip(1)).chain(['.']).collect()
+}
+
+impl PageError {
+    pub(crate) fn hint(self, hint: &'static str) -> Self {
+        Self { hint, ..self }
+    }
+
+    pub(crate) fn blocks(&self) -> [Block; 3] {
+        let code = Block::Facts(vec![("error_code", Cell::text(self.code).class("id"))]);
+        [Block::Notice(sentence(&self.reason)), Block::text(self.hint), code]
+    }
+
+    pub(crate) fn document(&self) -> Document {
+        let title = match self.status {
+            StatusCode::NOT_FOUND => "Not found",
+            StatusCode::FORBIDDEN | StatusCode::UNAUTHORIZED => "Access denied",
+            StatusCode::SERVICE_UNAVAILABLE => "Not available now",
+            _ => "That did not work",
+        };
+        Document::new(title).section("", self.blocks())
+    }
+
+    pub(crate) fn json(&self) -> Value {
+        json!({ "error": { "code": self.code, "reason": self.reason, "hint": self.hint } })
+    }
+}
+
+impl From<ChainError> for PageError {
+    fn from(error: ChainError) -> Self {
+        match error {
+            ChainError::NotFound(why) => not_found(why),
+            ChainError::Denied(_) => unavailable("denied", error),
+            ChainError::Refused(_) => unavailable("refused", error),
+            ChainError::Timeout { .. } => unavailable("timeout", error),
+            ChainError::NotProven(_) if error.is_unconfirmed() => unavailable("unconfirmed", error),
+            ChainError::NotProven(_) => unavailable("corrupt", error),
+            ChainError::Unreachable(_) => unavailable("unreachable", error),
+            _ => unavailable("bad_config", error),
+        }
+    }
+}
+
+impl From<jsonrpsee::core::client::Error> for PageError {
+    fn from(error: jsonrpsee::core::client::Error) -> Self {
+        ChainError::from(error).into()
+    }
+}
+
+impl From<wmall_ledger::Malformed> for PageError {
+    fn from(error: wmall_ledger::Malformed) -> Self {
+        ChainError::from(error).into()
+    }
+}

@@ -1,0 +1,208 @@
+//! The explorer's server: finds out who calls, and serves the pages that this caller may see.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use axum::http::header;
+use axum::response::{IntoResponse, Response};
+use axum::serve::Listener;
+use futures_util::future::BoxFuture;
+use wmall_chain_api::Hex;
+use wmall_client::{ChainClient, Client};
+use wmall_dashboard::{Block, Document, Field, Form, Frame};
+use wmall_ledger::AccountId;
+use wmall_rbft::PublicKey;
+use wmall_runtime::Bounded;
+use wmall_runtime::clock::now_ms;
+use wmall_runtime::tls::TlsFiles;
+
+use crate::cells::account_path;
+use crate::error::{Result, denied, not_found};
+use crate::http::{self, CONNECTIONS, Handler, Reply, Request};
+use crate::pages;
+use crate::sign_in::{Seal, check_response, new_challenge};
+use crate::site::{Site, Visit};
+
+/// The names of the two cookies, and their lifetimes in seconds.
+const CHALLENGE: (&str, u64) = ("challenge", 600);
+const SESSION: (&str, u64) = ("session", 12 * 3600);
+
+/// The settings of an [`Explorer`].
+pub struct ExplorerOptions {
+    /// The address to listen on.
+    pub listen: SocketAddr,
+    /// The certificate for HTTPS, if any.
+    pub tls: Option<TlsFiles>,
+    /// The URL at which browsers reach the explorer. By default it follows from `listen`.
+    pub url: Option<String>,
+    /// The accounts that see everything.
+    pub auditors: Vec<AccountId>,
+}
+
+/// An explorer that has its socket.
+pub struct Explorer {
+    server: Arc<Server>,
+    listener: Bounded,
+}
+
+struct Server {
+    site: Site,
+    url: String,
+    port: u16,
+    auditors: Vec<AccountId>,
+    seal: Seal,
+}
+
+impl Explorer {
+    /// Binds the address. With `store`, a block's page shows its place in the archive.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the address is in use, or the certificate cannot be loaded.
+    pub async fn bind(
+        chain: ChainClient,
+        store: Option<Client>,
+        options: ExplorerOptions,
+    ) -> io::Result<Self> {
+        let ExplorerOptions { listen, tls, url, auditors } = options;
+        let listener = Bounded::bind(listen, tls.as_ref(), CONNECTIONS).await?;
+        let (address, scheme) =
+            (listener.local_addr()?.address, if tls.is_some() { "https" } else { "http" });
+        let url = url.map_or_else(|| format!("{scheme}://{address}"), |url| url.trim_end_matches('/').into());
+        let server =
+            Server { site: Site::new(chain, store), url, port: address.port(), auditors, seal: Seal::new() };
+        Ok(Self { server: Arc::new(server), listener })
+    }
+
+    /// Returns the explorer's URL.
+    pub fn url(&self) -> &str {
+        &self.server.url
+    }
+
+    /// Serves until the future is dropped.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the server stops.
+    pub async fn run(self) -> io::Result<()> {
+        tokio::select! {
+            served = http::serve(self.listener, self.server.clone()) => served,
+            never = self.server.site.watch() => match never {},
+        }
+    }
+}
+
+impl Server {
+    /// Browsers share cookies among the ports of a host, so the name has the port.
+    fn cookie_name(&self, purpose: &str) -> String {
+        format!("wmall-{purpose}-{}", self.port)
+    }
+
+    fn with_cookie(&self, (purpose, seconds): (&str, u64), text: &str, reply: Reply) -> Reply {
+        let value = self.seal.close(purpose, text, now_ms() + seconds * 1000);
+        let (name, secure) =
+            (self.cookie_name(purpose), if self.url.starts_with("https:") { "; Secure" } else { "" });
+        Reply::WithCookie(
+            format!("{name}={value}; Path=/; HttpOnly; SameSite=Lax; Max-Age={seconds}{secure}"),
+            reply.into(),
+        )
+    }
+
+    fn cookie<'a>(&self, request: &'a Request, (purpose, _): (&str, u64)) -> Option<&'a str> {
+        self.seal.open(purpose, request.cookie(&self.cookie_name(purpose)), now_ms())
+    }
+
+    /// Whether the key may sign for the account now.
+    async fn has_key(&self, account: &AccountId, key: &PublicKey) -> Result<bool> {
+        Ok(self
+            .site
+            .chain
+            .keys_of(account)
+            .await?
+            .map_or(AccountId::of(key) == *account, |keys| keys.contains(key)))
+    }
+
+    /// A session ends when its key is removed from the account.
+    async fn visit(&self, request: &Request) -> Result<Visit<'_>> {
+        let session = self.cookie(request, SESSION).and_then(|session| session.split_once('.'));
+        match session.and_then(|(account, key)| account.parse().ok().zip(key.parse().ok())) {
+            Some((account, Hex(key))) if self.has_key(&account, &key).await? => {
+                self.site.visit(Some(account), self.auditors.contains(&account)).await
+            }
+            _ => self.site.visit(None, false).await,
+        }
+    }
+
+    fn sign_in_page(&self, request: &Request) -> Reply {
+        let known = self.cookie(request, CHALLENGE);
+        let challenge = known.map_or_else(|| new_challenge(&self.url), Into::into);
+        let steps = "Sign this challenge with your key: choose \"Sign in to explorer\" in your wallet, or run \
+                     wmall explorer sign --key FILE CHALLENGE. Your key stays on your machine.";
+        let form = Form::post("/login", [Field::new("textarea", "response", "Response")], "Sign in");
+        let page = Document::new("Sign in")
+            .section(
+                "1. Copy the challenge",
+                [Block::text(steps), Block::Code("challenge", challenge.clone())],
+            )
+            .section("2. Paste the response", [Block::Form(form)]);
+        // A reload keeps the challenge, but does not extend its life.
+        if known.is_some() { page.into() } else { self.with_cookie(CHALLENGE, &challenge, page.into()) }
+    }
+
+    async fn sign_in(&self, request: &Request) -> Result<Reply> {
+        let failed = |why| denied(why, "Open the sign-in page again, and sign the challenge that it shows.");
+        let challenge = self
+            .cookie(request, CHALLENGE)
+            .ok_or_else(|| failed("this browser has no challenge, or it has expired"))?;
+        let signer = check_response(challenge, request.form().await?.text("response"));
+        let (account, key) =
+            signer.ok_or_else(|| failed("this is not a response to this browser's challenge"))?;
+        if !self.has_key(&account, &key).await? {
+            return Err(failed("this key may not sign for the account"));
+        }
+        let reply = self.with_cookie((CHALLENGE.0, 0), "", Reply::Redirect(account_path(&account)));
+        Ok(self.with_cookie(SESSION, &format!("{account}.{}", Hex(key)), reply))
+    }
+
+    async fn route(&self, request: &Request, visit: &Visit<'_>) -> Result<Reply> {
+        let origin = request.header(header::ORIGIN);
+        let is_own = origin.is_empty()
+            || origin == self.url
+            || origin.split("://").nth(1) == Some(request.header(header::HOST));
+        match (request.is_post, &request.segments()[..]) {
+            (true, _) if !is_own => {
+                Err(denied("the form was sent from another site", "Open the explorer itself."))
+            }
+            (true, ["login"]) => self.sign_in(request).await,
+            (true, ["logout"]) => Ok(self.with_cookie((SESSION.0, 0), "", Reply::Redirect("/".into()))),
+            (true, _) => {
+                Err(not_found("the explorer changes nothing").hint("Use a wallet: wmall wallet open."))
+            }
+            (false, ["login"]) => Ok(self.sign_in_page(request)),
+            (false, path) => pages::route(visit, path, &request.query).await,
+        }
+    }
+
+    async fn respond(&self, request: &Request) -> Response {
+        let brand = "Wmall Explorer";
+        let visit = match self.visit(request).await {
+            Ok(visit) => visit,
+            Err(error) => return request.respond(Err(error), Frame { brand, ..Frame::default() }),
+        };
+        let mut frame = Frame { brand, ..visit.frame() };
+        if request.path == "/healthz" {
+            let status = axum::http::StatusCode::SERVICE_UNAVAILABLE;
+            return frame.banner.map_or_else(|| "ok\n".into_response(), |why| (status, why).into_response());
+        }
+        frame.leave = frame.user.is_some().then_some(("Sign out", "/logout"));
+        frame.user.get_or_insert(("Sign in".into(), "/login".into()));
+        request.respond(Box::pin(self.route(request, &visit)).await, frame)
+    }
+}
+
+impl Handler for Server {
+    fn handle<'a>(self: &'a Arc<Self>, request: &'a Request) -> BoxFuture<'a, Response> {
+        Box::pin(self.respond(request))
+    }
+}

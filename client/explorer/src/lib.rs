@@ -1,0 +1,21 @@
+//! The ledger's web pages: the explorer, and the wallet that adds forms to them and signs with a local key.
+//!
+//! Neither stores any chain data. Each request reads from a validator's RPC (`site.rs`), and a page is a
+//! [`wmall_dashboard::Document`] that renders as HTML or JSON. `wmall_chain_runtime::Viewer` decides who sees what.
+
+#![warn(missing_docs)]
+
+mod cells;
+mod error;
+mod explorer;
+mod http;
+mod names;
+mod pages;
+mod sign_in;
+mod site;
+mod wallet;
+mod words;
+
+pub use explorer::{Explorer, ExplorerOptions};
+pub use sign_in::sign_challenge;
+pub use wallet::{KeySource, Wallet, WalletOptions};

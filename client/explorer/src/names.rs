@@ -1,0 +1,189 @@
+//! The chain's assets, members and merchants' points, with which pages show symbols and names instead of ids.
+
+use std::collections::BTreeMap;
+
+use jsonrpsee_ws_client::WsClient;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use wmall_chain_api::{ChainApiClient, show_amount};
+use wmall_chain_runtime::equity::Overview;
+use wmall_chain_runtime::members::Member;
+use wmall_chain_runtime::point::POINT_DECIMALS;
+use wmall_chain_runtime::points::{Program, members_account};
+use wmall_chain_runtime::reserve::{Backing, basket_account, withdrawals_account};
+use wmall_chain_runtime::settlement::deposits_account;
+use wmall_chain_runtime::wmall;
+use wmall_ledger::json::Decimal;
+use wmall_ledger::{AccountId, AssetId, council, fee_pot, held, pot};
+
+use crate::error::{Result, unavailable};
+
+/// Maximum number of assets, of members and of merchants' points. Later ones are shown by id.
+const MAX_NAMES: usize = 20_000;
+
+#[derive(Debug, Clone, Deserialize)]
+pub(crate) struct Asset {
+    pub(crate) id: AssetId,
+    pub(crate) name: String,
+    pub(crate) decimals: u8,
+    pub(crate) issuer: AccountId,
+    #[serde(with = "Decimal")]
+    pub(crate) supply: u64,
+    pub(crate) symbol: Option<String>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Names {
+    pub(crate) assets: BTreeMap<AssetId, Asset>,
+    pub(crate) members: BTreeMap<AccountId, Member>,
+    /// By merchant.
+    pub(crate) programs: BTreeMap<AccountId, Program>,
+    pub(crate) backing: Option<Backing>,
+    /// WMALL and the income, once the council has created it.
+    pub(crate) equity: Option<Overview>,
+}
+
+/// Runs a module's query, and decodes the response.
+pub(crate) async fn query<T: DeserializeOwned>(rpc: &WsClient, module: &str, query: Value) -> Result<T> {
+    serde_json::from_value(rpc.query(module.into(), query).await?).map_err(|why| unavailable("corrupt", why))
+}
+
+/// Reads a list that a module returns in pages.
+async fn list<T: DeserializeOwned>(
+    rpc: &WsClient,
+    (module, name): (&str, &str),
+    id: fn(&T) -> u32,
+) -> Result<Vec<T>> {
+    const SMALLEST_PAGE: usize = 256;
+    let mut all = Vec::new();
+    loop {
+        let from = all.last().map_or(0, |last| id(last).saturating_add(1));
+        let page: Vec<T> = query(rpc, module, json!({ name: { "from": from } })).await?;
+        let is_last = page.len() < SMALLEST_PAGE;
+        all.extend(page);
+        if is_last || all.len() >= MAX_NAMES {
+            return Ok(all);
+        }
+    }
+}
+
+/// Formats units with thousands separators, and without the zeros that follow the second decimal.
+pub(crate) fn grouped(units: u64, decimals: u8) -> String {
+    let plain = show_amount(units, decimals);
+    let (whole, fraction) = plain.split_once('.').unwrap_or((&plain, ""));
+    let digit = |(at, digit): (usize, char)| {
+        (at > 0 && (whole.len() - at) % 3 == 0).then_some(',').into_iter().chain([digit])
+    };
+    let whole: String = whole.chars().enumerate().flat_map(digit).collect();
+    let kept = fraction.trim_end_matches('0').len().max(fraction.len().min(2));
+    if kept == 0 { whole } else { format!("{whole}.{}", &fraction[..kept]) }
+}
+
+pub(crate) fn point(units: u64) -> String {
+    format!("{} POINT", grouped(units, POINT_DECIMALS))
+}
+
+/// Shortens an address or an id.
+pub(crate) fn short(text: &str) -> String {
+    format!("{text:.10}…{}", text.get(text.len().saturating_sub(6)..).unwrap_or_default())
+}
+
+impl Names {
+    pub(crate) async fn load(rpc: &WsClient, now_ms: u64) -> Result<Self> {
+        let assets = list(rpc, ("issuers", "assets"), |asset: &Asset| asset.id.0).await?;
+        let members = list(rpc, ("members", "members"), |member: &Member| member.id).await?;
+        let programs = list(rpc, ("points", "programs"), |program: &Program| program.asset.0).await?;
+        Ok(Self {
+            assets: assets.into_iter().map(|asset| (asset.id, asset)).collect(),
+            members: members.into_iter().map(|member| (member.account, member)).collect(),
+            programs: programs.into_iter().map(|program| (program.merchant, program)).collect(),
+            backing: query(rpc, "reserve", json!({ "backing": { "at_ms": now_ms } })).await?,
+            equity: query(rpc, "equity", json!("overview")).await?,
+        })
+    }
+
+    pub(crate) fn point(&self) -> Option<AssetId> {
+        self.backing.as_ref().map(|backing| backing.asset)
+    }
+
+    pub(crate) fn wmall(&self) -> Option<AssetId> {
+        self.equity.as_ref().map(|equity| equity.asset)
+    }
+
+    /// Finds an asset by its symbol, in any case, or by its id.
+    pub(crate) fn find(&self, text: &str) -> Option<&Asset> {
+        let has_symbol =
+            |asset: &&Asset| asset.symbol.as_ref().is_some_and(|symbol| symbol.eq_ignore_ascii_case(text));
+        text.parse()
+            .map_or_else(|_| self.assets.values().find(has_symbol), |id| self.assets.get(&AssetId(id)))
+    }
+
+    pub(crate) fn program_of(&self, asset: AssetId) -> Option<&Program> {
+        self.programs.values().find(|program| program.asset == asset)
+    }
+
+    /// Returns an asset's symbol, or else its id, as in paths and forms.
+    pub(crate) fn key(&self, asset: AssetId) -> String {
+        self.assets.get(&asset).and_then(|asset| asset.symbol.clone()).unwrap_or_else(|| asset.to_string())
+    }
+
+    pub(crate) fn symbol(&self, asset: AssetId) -> String {
+        self.assets
+            .get(&asset)
+            .and_then(|asset| asset.symbol.clone())
+            .unwrap_or_else(|| format!("of asset {asset}"))
+    }
+
+    pub(crate) fn decimals(&self, asset: AssetId) -> u8 {
+        self.assets.get(&asset).map_or(0, |asset| asset.decimals)
+    }
+
+    /// Returns a text such as `1,250 TEA`.
+    pub(crate) fn amount(&self, asset: AssetId, units: u64) -> String {
+        format!("{} {}", grouped(units, self.decimals(asset)), self.symbol(asset))
+    }
+
+    /// Like [`Self::amount`], for the points of a merchant.
+    pub(crate) fn points(&self, merchant: &AccountId, units: u64) -> String {
+        let program = self.programs.get(merchant);
+        program
+            .map_or_else(|| format!("{units} units of points"), |program| self.amount(program.asset, units))
+    }
+
+    /// Returns the name of a member, or of an account of the ledger itself.
+    pub(crate) fn name(&self, account: &AccountId) -> Option<&str> {
+        let own = [
+            (council(), "the council"),
+            (fee_pot(), "the fee account"),
+            (held(), "the account of holds"),
+            (pot(1, "scheduled"), "the scheduled transfers"),
+            (members_account(), "the member numbers"),
+            (basket_account(), "the basket"),
+            (withdrawals_account(), "the reserve"),
+            (deposits_account(), "the merchants' deposits"),
+            (wmall::foundation(), "the foundation"),
+        ];
+        let own = own
+            .into_iter()
+            .chain(wmall::module_accounts())
+            .find(|(id, _)| id == account)
+            .map(|(_, name)| name);
+        own.or(self.members.get(account).map(|member| member.name.as_str()))
+    }
+
+    /// Returns a name, or else a shortened address.
+    pub(crate) fn who(&self, account: &AccountId) -> String {
+        self.name(account).map_or_else(|| short(&account.address()), Into::into)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn amounts_are_grouped_and_lose_only_zeros() {
+        let all = [(0, 0), (1_234_567, 0), (100_000_000, 4), (123_450, 4), (5, 1), (1, 8)];
+        let shown = ["0", "1,234,567", "10,000.00", "12.345", "0.5", "0.00000001"];
+        assert_eq!(all.map(|(units, decimals)| super::grouped(units, decimals)), shown);
+    }
+}

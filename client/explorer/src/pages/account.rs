@@ -1,0 +1,124 @@
+//! An account's balances and history.
+
+use serde_json::json;
+use wmall_chain_api::{ActivityFilter, ChainApiClient};
+use wmall_chain_runtime::Audience;
+use wmall_chain_runtime::exchange::{Price, Rate};
+use wmall_chain_runtime::market::Book;
+use wmall_chain_runtime::point::BPS;
+use wmall_chain_runtime::wmall::WMALL_DECIMALS;
+use wmall_dashboard::{Block, Document, Field, Form};
+use wmall_ledger::{AccountId, AssetId};
+
+use super::asset::value;
+use super::history;
+use super::path::ROWS;
+use crate::cells::{self, account_path};
+use crate::error::Result;
+use crate::http::Params;
+use crate::site::Visit;
+
+/// Maximum number of balances whose rates one page looks up.
+const BALANCES: usize = 100;
+
+/// An account's balances as of a final block.
+pub(crate) struct Balances {
+    pub(crate) assets: Vec<AssetId>,
+    /// The value of those that have a rate, and of POINT itself, in units of POINT.
+    pub(crate) total: u64,
+    pub(crate) blocks: Vec<Block>,
+}
+
+pub(crate) async fn balances(visit: &Visit<'_>, account: AccountId, query: &Params) -> Result<Balances> {
+    let (view, names, path) = (
+        visit.rpc.account(account.into(), query.optional("after")?).await?,
+        &visit.names,
+        account_path(&account),
+    );
+    let (mut rows, mut total, mut assets) = (Vec::new(), 0u64, Vec::new());
+    for (at, holding) in view.holdings.iter().enumerate() {
+        let asset = AssetId(holding.asset);
+        let worth = match names.program_of(asset).filter(|_| at < BALANCES) {
+            _ if names.point() == Some(asset) => Some(holding.balance),
+            _ if names.wmall() == Some(asset) => {
+                let book: Book = visit.query("market", json!({ "book": asset })).await?;
+                book.auctions
+                    .last()
+                    .and_then(|last| Price::new(last.price, WMALL_DECIMALS, BPS).proceeds(holding.balance))
+            }
+            Some(program) => {
+                let rate: Option<Rate> = visit.query("exchange", json!({ "rate": program.merchant })).await?;
+                rate.and_then(|rate| value(&rate, program, holding.balance))
+            }
+            None => None,
+        };
+        total = total.saturating_add(worth.unwrap_or(0));
+        assets.push(asset);
+        rows.push([
+            names.asset_cell(asset),
+            cells::words(&holding.name),
+            names.amount_cell(asset, holding.balance),
+            worth.map_or_else(cells::none, cells::point),
+            cells::link("File", format!("{path}/proof?asset={asset}")),
+        ]);
+    }
+    let table = Block::table(
+        ("balances", "This account has no balances yet."),
+        ["asset", "name", "balance", "value", "proof"],
+        rows,
+    );
+    let more = view.next.map(|after| Block::Links(vec![("more_balances", format!("{path}?after={after}"))]));
+    let limit = (assets.len() > BALANCES)
+        .then(|| Block::text(format!("Only the first {BALANCES} balances are valued.")));
+    Ok(Balances { assets, total, blocks: [table].into_iter().chain(limit).chain(more).collect() })
+}
+
+/// Returns the table of an account's newest transactions.
+pub(crate) async fn recent(visit: &Visit<'_>, account: AccountId, rows: u32) -> Result<Vec<Block>> {
+    Ok(history::table(visit, account, (ActivityFilter::default(), rows)).await?.0)
+}
+
+/// Returns the labels and paths of a merchant's pages. Any other account has none.
+pub(super) fn tabs(visit: &Visit<'_>, account: &AccountId) -> Vec<(&'static str, String)> {
+    let Some(program) = visit.names.programs.get(account) else { return Vec::new() };
+    let path = format!("/merchants/{}", account.address());
+    vec![
+        ("Overview", path.clone()),
+        ("Account", account_path(account)),
+        ("Statements", format!("{path}/statements")),
+        ("Staff", format!("{path}/staff")),
+        ("Public page", format!("/assets/{}", visit.names.key(program.asset))),
+    ]
+}
+
+pub(super) async fn page(visit: &Visit<'_>, account: AccountId, query: &Params) -> Result<Document> {
+    visit.require(Audience::Account(account))?;
+    let (balances, path) = (balances(visit, account, query).await?, account_path(&account));
+    let (table, next) =
+        history::table(visit, account, (history::filter(visit, query).await?, ROWS as u32)).await?;
+    let assets = balances.assets.iter().map(|asset| (visit.names.key(*asset), visit.names.key(*asset)));
+    let fields = [
+        Field::select("asset", "Asset", [(String::new(), "All".into())].into_iter().chain(assets)),
+        Field::select("direction", "Direction", [("", "Both"), ("in", "In"), ("out", "Out")]),
+        Field::new("date", "from", "First day"),
+        Field::new("date", "to", "Last day"),
+    ];
+    let fields = fields.map(|field| Field { value: query.text(field.name).into(), ..field.optional() });
+    let form = Form { is_post: false, ..Form::post(&path, fields, "Filter") };
+    let links = [
+        (!query.text("before").is_empty()).then(|| ("newest", query.url(&path, &[("before", "")]))),
+        next.map(|before| ("older", query.url(&path, &[("before", &before)]))),
+        Some(("export_csv", query.url(&format!("{path}/history.csv"), &[("before", ""), ("format", "")]))),
+    ];
+    let history =
+        [vec![Block::Form(form)], table, vec![Block::Links(links.into_iter().flatten().collect())]].concat();
+    let facts =
+        vec![("address", cells::id(account.address())), ("total_value", cells::point(balances.total))];
+    Ok(Document::new(
+        visit.names.name(&account).map_or("Account".into(), |name| format!("Account of {name}")),
+    )
+    .tabs(tabs(visit, &account))
+    .section("", [Block::Facts(facts)])
+    .section("Balances", balances.blocks)
+    .section("History", history))
+}

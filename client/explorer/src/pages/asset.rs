@@ -1,0 +1,257 @@
+//! Assets: their list, and each one's issuer, supply, rate history, deposit and coverage. POINT has its backing.
+
+use serde_json::json;
+use wmall_chain_api::{ActivityFilter, ChainApiClient, Feed, show_amount};
+use wmall_chain_runtime::Audience;
+use wmall_chain_runtime::exchange::{Event, PRICE_DECIMALS, Price, Rate};
+use wmall_chain_runtime::point::BPS;
+use wmall_chain_runtime::points::Program;
+use wmall_chain_runtime::reserve::Backing;
+use wmall_chain_runtime::settlement::{Deposit, obstacle};
+use wmall_dashboard::{Block, Cell, Document, Plot, Shape, show_time};
+use wmall_ledger::{Receipt, decode};
+use wmall_runtime::clock::now_ms;
+
+use super::path::paged;
+use crate::cells::{self, badge, name_of, none};
+use crate::error::{Result, not_found, sentence};
+use crate::http::Params;
+use crate::names::Asset;
+use crate::site::Visit;
+use crate::words::{percent, price};
+
+/// Returns the value of points at their merchant's current rate, in units of POINT.
+pub(super) fn value(rate: &Rate, program: &Program, units: u64) -> Option<u64> {
+    Price::new(rate.at(now_ms()).price, program.decimals, BPS).proceeds(units)
+}
+
+pub(super) fn price_cell(units: u64) -> Cell {
+    Cell::new(price(units), show_amount(units, PRICE_DECIMALS)).class("number")
+}
+
+/// A merchant's rate and deposit.
+pub(super) struct Market {
+    pub(super) rate: Option<Rate>,
+    pub(super) deposit: Option<Deposit>,
+    /// The value of all outstanding points.
+    pub(super) liability: Option<u64>,
+}
+
+impl Market {
+    pub(super) async fn of(visit: &Visit<'_>, program: &Program) -> Result<Self> {
+        let rate: Option<Rate> = visit.query("exchange", json!({ "rate": program.merchant })).await?;
+        let supply = visit.names.assets.get(&program.asset).map_or(0, |asset| asset.supply);
+        let liability = rate.as_ref().and_then(|rate| value(rate, program, supply));
+        Ok(Self {
+            rate,
+            liability,
+            deposit: visit.query("settlement", json!({ "deposit": program.merchant })).await?,
+        })
+    }
+
+    pub(super) fn price(&self) -> Cell {
+        self.rate.as_ref().map_or_else(none, |rate| price_cell(rate.at(now_ms()).price))
+    }
+
+    pub(super) fn balance(&self) -> Cell {
+        self.deposit.as_ref().map_or_else(none, |deposit| cells::point(deposit.open.closing))
+    }
+
+    /// The deposit as a share of the outstanding points' value. JSON has it in basis points.
+    pub(super) fn coverage(&self) -> Cell {
+        let Some((deposit, liability)) = self.deposit.as_ref().zip(self.liability.filter(|value| *value > 0))
+        else {
+            return Cell::new("–", serde_json::Value::Null).class("number");
+        };
+        let bps = u64::try_from(u128::from(deposit.open.closing) * u128::from(BPS) / u128::from(liability))
+            .unwrap_or(u64::MAX);
+        Cell::new(percent(if bps >= BPS { bps - bps % 100 } else { bps }), bps).class("number")
+    }
+
+    /// Returns warnings about an expired rate, and about whatever keeps the merchant from awarding points.
+    pub(super) fn notices(&self, visit: &Visit<'_>, program: &Program) -> Vec<Block> {
+        let member = visit.names.members.get(&program.merchant);
+        let obstacle = member.and_then(|member| obstacle(member, self.deposit.as_ref(), now_ms()));
+        let expiry =
+            self.rate.as_ref().map(|rate| rate.at(now_ms()).until_ms).filter(|until| *until <= now_ms());
+        let due =
+            self.deposit.as_ref().and_then(|deposit| deposit.cover_by_ms).filter(|_| obstacle.is_none());
+        let all = [
+            obstacle.map(|code| sentence(&wmall_chain_runtime::explain(code))),
+            due.map(|by| {
+                format!("The deposit is below its requirement, and must be covered by {}.", show_time(by))
+            }),
+            expiry.map(|until| format!("The rate expired on {}.", show_time(until))),
+        ];
+        all.into_iter().flatten().map(Block::Notice).collect()
+    }
+}
+
+pub(super) async fn list(visit: &Visit<'_>, query: &Params) -> Result<Document> {
+    let (names, mut rows) = (&visit.names, Vec::new());
+    let (assets, links) = paged(names.assets.values(), "/assets", query)?;
+    for asset in assets {
+        let market = match names.program_of(asset.id) {
+            Some(program) => Market::of(visit, program)
+                .await
+                .map(|market| [market.price(), market.balance(), market.coverage()])?,
+            None => [none(), none(), none()],
+        };
+        let [rate, deposit, coverage] = market;
+        rows.push([
+            names.asset_cell(asset.id),
+            cells::words(&asset.name),
+            names.amount_cell(asset.id, asset.supply),
+            rate,
+            deposit,
+            coverage,
+        ]);
+    }
+    let table = Block::table(
+        ("assets", "The chain has no assets."),
+        ["asset", "name", "supply", "rate", "deposit", "coverage"],
+        rows,
+    );
+    Ok(Document::new("Assets").section("", [table, links]))
+}
+
+/// Returns the chart and the table of the last 100 postings. A change that was replaced while pending is left out.
+async fn rate_history(visit: &Visit<'_>, asset: &Asset) -> Result<Vec<Block>> {
+    if visit.status.first_indexed.is_none() {
+        return Ok(vec![Block::text("No validator keeps a transaction index, so there is no history.")]);
+    }
+    let mut prices: Vec<(u64, u64, Receipt)> = Vec::new();
+    for entry in visit
+        .rpc
+        .activity(Feed::Rates(asset.id.0), ActivityFilter::default(), 100)
+        .await?
+        .entries
+        .iter()
+        .rev()
+    {
+        let receipt: Receipt = decode(&entry.receipt.0)?;
+        let Some(Event::Rate { current, next, .. }) = Event::of(&receipt).last() else { continue };
+        prices.retain(|(from_ms, ..)| {
+            *from_ms <= current.from_ms || next.is_some_and(|next| next.from_ms == *from_ms)
+        });
+        for posted in [current].into_iter().chain(next) {
+            if prices.last().is_none_or(|(from_ms, ..)| *from_ms < posted.from_ms) {
+                prices.push((posted.from_ms, posted.price, receipt.clone()));
+            }
+        }
+    }
+    let (Some(first), Some(last)) = (prices.first(), prices.last()) else {
+        return Ok(vec![Block::text("No rate has been posted.")]);
+    };
+    let end = last.0.max(now_ms());
+    let points = prices
+        .iter()
+        .map(|(from_ms, price, _)| (*from_ms, *price as f64 / 10f64.powi(PRICE_DECIMALS.into())));
+    let (series, span_ms) = (vec![("rate", points.collect())], (first.0, end + (end - first.0) / 10));
+    let rows = prices.iter().rev().take(10).map(|(from_ms, price, receipt)| {
+        [cells::time(*from_ms), cells::transaction(receipt.id), price_cell(*price)]
+    });
+    Ok(vec![
+        Block::Chart(Plot {
+            key: "rate_history",
+            unit: "POINT".into(),
+            shape: Shape::Steps,
+            span_ms,
+            series,
+        }),
+        Block::table(("rates", ""), ["applies_from", "posted_by", "rate"], rows),
+    ])
+}
+
+fn with_backing(visit: &Visit<'_>, page: Document, backing: &Backing) -> Document {
+    let names = &visit.names;
+    let gateways = backing.gateways.iter().map(|gateway| {
+        let proof = cells::link("File", format!("/members/{}/proof", gateway.account.address()));
+        [
+            names.account_cell(&gateway.account),
+            cells::point(gateway.attested),
+            cells::point(gateway.pending),
+            proof,
+        ]
+    });
+    let columns = ["gateway", "attested", "being_withdrawn", "proof"];
+    let money = Block::table(("gateways", "No gateway has attested money."), columns, gateways);
+    page.section("Backed by money", [money]).section("Backed by the basket", [basket(visit)])
+}
+
+pub(super) fn basket(visit: &Visit<'_>) -> Block {
+    let rows = visit.names.backing.iter().flat_map(|backing| &backing.basket).map(|valued| {
+        let (listing, names) = (valued.listing, &visit.names);
+        [
+            names.asset_cell(listing.asset),
+            if valued.value < listing.minted {
+                badge("underbacked", "danger")
+            } else {
+                badge("covered", "stable")
+            },
+            names.amount_cell(listing.asset, listing.points),
+            cells::point(valued.value),
+            cells::point(listing.minted),
+            cells::point(listing.ceiling),
+            Cell::new(percent(listing.haircut_bps.into()), listing.haircut_bps).class("number"),
+            cells::link("File", format!("/assets/{}/proof", listing.asset)),
+        ]
+    });
+    let columns = ["asset", "state", "points", "value", "minted", "ceiling", "haircut", "proof"];
+    Block::table(("basket", "The council has not listed any points in the basket."), columns, rows)
+}
+
+pub(super) fn find<'a>(visit: &'a Visit<'_>, name: &str) -> Result<&'a Asset> {
+    visit.names.find(name).ok_or_else(|| not_found("there is no such asset"))
+}
+
+pub(super) async fn page(visit: &Visit<'_>, name: &str) -> Result<Document> {
+    let (asset, names) = (find(visit, name)?, &visit.names);
+    let (program, key) = (names.program_of(asset.id), names.key(asset.id));
+    let mut figures = vec![("supply", names.amount_cell(asset.id, asset.supply))];
+    let mut facts = vec![
+        ("issuer", names.account_cell(&program.map_or(asset.issuer, |program| program.merchant))),
+        ("decimals", cells::count(asset.decimals.into())),
+        ("asset_id", cells::count(asset.id.0.into())),
+    ];
+    let mut links = vec![("proof_file", format!("/assets/{key}/proof"))];
+    links.extend(visit.is_traded(asset.id).then(|| ("order_book", format!("/market/{key}"))));
+    let page = Document::new(if asset.name == key { key } else { format!("{} ({key})", asset.name) });
+    let Some(program) = program else {
+        let backing = names.backing.as_ref().filter(|backing| backing.asset == asset.id);
+        figures.extend(backing.into_iter().flat_map(|all| {
+            [("backed_by_money", cells::point(all.money)), ("backed_by_points", cells::point(all.minted))]
+        }));
+        let page = page.section("", [Block::Figures(figures), Block::Facts(facts), Block::Links(links)]);
+        return Ok(backing.into_iter().fold(page, |page, backing| with_backing(visit, page, backing)));
+    };
+    let market = Market::of(visit, program).await?;
+    figures.extend([
+        ("rate", market.price()),
+        ("deposit", market.balance()),
+        ("coverage", market.coverage()),
+    ]);
+    facts.push(("issuer_address", cells::id(program.merchant.address())));
+    facts.push(("under_member_numbers", names.amount_cell(asset.id, program.held)));
+    facts.push(("customer_debts", names.amount_cell(asset.id, program.debt)));
+    facts.extend(market.liability.map(|value| ("value_of_supply", cells::point(value))));
+    facts.extend(market.deposit.as_ref().map(|deposit| ("required_deposit", cells::point(deposit.required))));
+    if let Some(rate) = &market.rate {
+        facts.extend([
+            ("fee_mode", Cell::text(name_of(rate.mode))),
+            ("rate_valid_until", cells::time(rate.at(now_ms()).until_ms)),
+        ]);
+    }
+    if visit.viewer.may_see(Audience::Account(program.merchant)) {
+        links.push(("merchant_console", format!("/merchants/{}", program.merchant.address())));
+    }
+    let meaning = Block::text(
+        "Coverage is the merchant's deposit as a share of the value of all its outstanding points.",
+    );
+    let head = [market.notices(visit, program), vec![Block::Figures(figures), meaning, Block::Links(links)]]
+        .concat();
+    Ok(page
+        .section("", head)
+        .half("Details", [Block::Facts(facts)])
+        .half("Rate history", rate_history(visit, asset).await?))
+}

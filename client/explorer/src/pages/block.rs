@@ -1,0 +1,158 @@
+//! A block, its transactions, and its place in the store.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use wmall_archive::{ArchiveName, Kind, long_bucket, short_bucket};
+use wmall_chain_api::ChainApiClient;
+use wmall_chain_runtime::Sight;
+use wmall_client::{Client, Source};
+use wmall_dashboard::{Block, Cell, Document};
+use wmall_ledger::{Receipt, Transaction, TransactionId, decode, read_batch};
+use wmall_proto::chunk::PieceState;
+use wmall_rbft::{ChainId, Sequence};
+
+use super::chain::stage;
+use super::path::paged;
+use crate::cells::{self, badge, count};
+use crate::error::Result;
+use crate::http::Params;
+use crate::names::{grouped, short};
+use crate::site::Visit;
+use crate::words;
+
+/// Number of a segment's chunks whose disks are listed.
+const CHUNKS: usize = 64;
+const STORE_TIMEOUT: Duration = Duration::from_secs(5);
+
+type Failure = Box<dyn std::error::Error + Send + Sync>;
+
+/// Finds the sealed or tail segment that has a block, and the disks that hold it.
+async fn place(
+    store: &Client,
+    chain: &ChainId,
+    height: Sequence,
+) -> std::result::Result<Vec<Block>, Failure> {
+    for (kind, bucket) in [(Kind::Segment, long_bucket(chain)?), (Kind::Tail, short_bucket(chain)?)] {
+        let after = Some(ArchiveName::before(kind, height)?);
+        let (objects, _) = store.list(bucket.clone(), kind.prefix().into(), after, 16).await?;
+        let mut names = objects
+            .iter()
+            .filter_map(|object| Some((object.name.as_str().parse::<ArchiveName>().ok()?, object)));
+        let Some((name, object)) =
+            names.find(|(name, object)| name.first <= height && name.file == object.record.file)
+        else {
+            continue;
+        };
+        let (manifest, pool) = store.manifest(&Source::Object(bucket.clone(), object.name.clone())).await?;
+        let grade = store.file_grades(name.file, manifest.chunks().len() as u64).await?.now.worst().as_str();
+        let mut disks = BTreeMap::<_, [u64; 2]>::new();
+        for chunk in manifest.chunks().iter().take(CHUNKS) {
+            for piece in store
+                .chunk(*chunk)
+                .await?
+                .into_iter()
+                .filter(|view| view.pool == pool)
+                .flat_map(|view| view.pieces)
+            {
+                disks.entry((piece.node, piece.disk)).or_default()
+                    [usize::from(piece.state != PieceState::Live)] += 1;
+            }
+        }
+        let kind = if kind == Kind::Segment { "sealed" } else { "tail" };
+        let facts = vec![
+            ("redundancy", badge(grade, grade)),
+            ("segment", Cell::text(format!("{kind}, blocks {} to {}", name.first, name.last))),
+            ("bucket", cells::id(bucket)),
+            ("cid", cells::id(name.file)),
+            ("chunks", count(manifest.chunks().len() as u64)),
+        ];
+        let rows = disks.into_iter().map(|((node, disk), [live, other])| {
+            [Cell::text(node), Cell::text(disk), count(live), count(other)]
+        });
+        let table = Block::table(("disks", ""), ["node", "disk", "live_pieces", "unavailable_pieces"], rows);
+        let limit = (manifest.chunks().len() > CHUNKS)
+            .then(|| Block::text(format!("The table covers the first {CHUNKS} chunks.")));
+        return Ok([Block::Facts(facts), table].into_iter().chain(limit).collect());
+    }
+    Ok(vec![Block::text("The validators have not archived this block yet.")])
+}
+
+async fn in_store(visit: &Visit<'_>, height: u64) -> Vec<Block> {
+    let genesis = visit.site.chain.genesis();
+    match &visit.site.store {
+        _ if genesis.archive.is_none() => {
+            vec![Block::text("This chain has no archive: its blocks stay on the validators.")]
+        }
+        None => vec![Block::text(
+            "The configuration has no identity for the store, so the block's disks are not known here.",
+        )],
+        Some(store) => {
+            match tokio::time::timeout(STORE_TIMEOUT, place(store, &genesis.id(), Sequence(height))).await {
+                Ok(Ok(blocks)) => blocks,
+                Ok(Err(why)) => vec![Block::Notice(format!("The store cannot locate the block: {why}."))],
+                Err(_) => vec![Block::Notice("The store does not respond.".into())],
+            }
+        }
+    }
+}
+
+/// Returns a final block's receipts with their transactions. A token with a restricted role gets none.
+async fn contents(
+    visit: &Visit<'_>,
+    height: u64,
+) -> Option<BTreeMap<TransactionId, (Receipt, Option<Transaction>)>> {
+    let block = decode::<wmall_archive::FinalBlock>(&visit.rpc.block_proof(height).await.ok()?.0).ok()?.block;
+    let all = block.batches.iter().flat_map(|batch| read_batch(&batch.payload).unwrap_or_default());
+    let mut all = BTreeMap::from_iter(all.map(|transaction| (transaction.unsigned.id(), transaction)));
+    Some(
+        block
+            .receipts
+            .into_iter()
+            .map(|receipt| (receipt.id, (receipt.clone(), all.remove(&receipt.id))))
+            .collect(),
+    )
+}
+
+pub(super) async fn page(visit: &Visit<'_>, height: u64, query: &Params) -> Result<Document> {
+    let (block, path) = (visit.rpc.block(Some(height)).await?, format!("/blocks/{height}"));
+    let (ids, links) = paged(block.transactions.iter().map(|id| TransactionId(id.0)), &path, query)?;
+    let contents = if ids.is_empty() { None } else { contents(visit, height).await };
+    let rows = ids.into_iter().map(|id| {
+        let Some((receipt, transaction)) = contents.as_ref().and_then(|all| all.get(&id)) else {
+            return [cells::transaction(id), cells::none()];
+        };
+        let unsigned = transaction.as_ref().map(|transaction| &transaction.unsigned);
+        let text = match (visit.viewer.sight(unsigned, Some(receipt)), unsigned) {
+            (Sight::Nothing, _) => {
+                return [
+                    Cell::new(short(&id.to_string()), id.to_string()).class("id"),
+                    Cell::new("Private", serde_json::Value::Null),
+                ];
+            }
+            (Sight::OwnPart, _) => words::effects(&visit.names, &visit.viewer.own_part(receipt)),
+            (Sight::Whole, None) => words::effects(&visit.names, receipt),
+            (Sight::Whole, Some(unsigned)) => words::action(&visit.names, unsigned, Some(receipt)),
+        };
+        [cells::transaction(id), cells::words(text)]
+    });
+    let table = Block::table(("transactions", "This block has no transactions."), ["id", "summary"], rows);
+    let facts = vec![
+        ("height", count(height)),
+        ("stage", stage(block.is_final)),
+        ("time", cells::time(block.time_ms)),
+        ("epoch", count(block.epoch)),
+        ("hash", cells::id(block.hash)),
+        ("parent", cells::id(block.parent)),
+        ("transaction_count", count(block.transactions.len() as u64)),
+    ];
+    let related = [
+        (height > 1).then(|| ("previous_block", format!("/blocks/{}", height - 1))),
+        (height < visit.status.height).then(|| ("next_block", format!("/blocks/{}", height + 1))),
+        block.is_final.then(|| ("proof_file", format!("{path}/proof"))),
+    ];
+    Ok(Document::new(format!("Block {}", grouped(height, 0)))
+        .section("", [Block::Facts(facts), Block::Links(related.into_iter().flatten().collect())])
+        .section("Transactions", [table, links])
+        .section("Place in the store", in_store(visit, height).await))
+}

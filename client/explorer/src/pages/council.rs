@@ -1,0 +1,92 @@
+//! The consortium's members, and the council's overview of the basket, the parameters and the disputes.
+
+use serde_json::json;
+use wmall_chain_api::ChainApiClient;
+use wmall_chain_runtime::Audience;
+use wmall_chain_runtime::members::Status;
+use wmall_chain_runtime::settlement::Statement;
+use wmall_dashboard::{Block, Cell, Document};
+use wmall_ledger::show_key;
+
+use super::asset::basket;
+use super::path::paged;
+use crate::cells::{self, badge, name_of};
+use crate::error::Result;
+use crate::http::Params;
+use crate::names::grouped;
+use crate::site::Visit;
+
+/// Returns the links to a wallet's forms for the council. The explorer has none.
+fn forms(visit: &Visit<'_>, all: &[&'static str]) -> Block {
+    visit.forms(if visit.viewer.governs { all } else { &[] }, "")
+}
+
+fn member_table(visit: &Visit<'_>, path: &str, query: &Params) -> Result<[Block; 3]> {
+    let mut all = Vec::from_iter(visit.names.members.values());
+    all.sort_by_key(|member| member.id);
+    let (members, links) = paged(all.into_iter(), path, query)?;
+    let rows = members.into_iter().map(|member| {
+        let program = visit.names.programs.get(&member.account);
+        [
+            visit.account(&member.account),
+            Cell::new(Vec::from_iter(member.roles.iter().map(name_of)).join(", "), json!(member.roles)),
+            badge(&name_of(member.status), if member.status == Status::Active { "stable" } else { "danger" }),
+            program.map_or_else(cells::none, |program| visit.names.asset_cell(program.asset)),
+            cells::link("File", format!("/members/{}/proof", member.account.address())),
+        ]
+    });
+    let table = Block::table(
+        ("members", "The council has not admitted any member."),
+        ["member", "roles", "status", "points", "proof"],
+        rows,
+    );
+    Ok([table, links, forms(visit, &["admit_member", "set_status"])])
+}
+
+pub(super) async fn members(visit: &Visit<'_>, query: &Params) -> Result<Document> {
+    Ok(Document::new("Members").section("", member_table(visit, "/members", query)?))
+}
+
+pub(super) async fn page(visit: &Visit<'_>) -> Result<Document> {
+    visit.require(Audience::Governance)?;
+    let (keys, threshold) = visit.site.chain.council().await?;
+    let keys =
+        Block::table(("keys", ""), ["council_key"], keys.iter().map(|key| [cells::words(show_key(key))]));
+    let needed = Block::Facts(vec![("signatures_needed", cells::count(threshold.into()))]);
+    let disputes: Vec<Statement> = visit.query("settlement", json!("disputes")).await?;
+    let disputes = disputes.iter().map(|Statement { period, dispute, pay_at_ms, .. }| {
+        let path = format!("/merchants/{}/statements/{}", period.merchant.address(), period.number);
+        let link = Cell::new(format!("Statement {}", period.number), period.number).link(path);
+        [
+            link,
+            visit.names.account_cell(&period.merchant),
+            cells::words(dispute.as_deref().unwrap_or_default()),
+            cells::time(*pay_at_ms),
+        ]
+    });
+    let disputes = Block::table(
+        ("disputes", "No statement is disputed."),
+        ["period", "merchant", "reason", "deadline"],
+        disputes,
+    );
+    let number = |value: u64| Cell::new(grouped(value, 0), value.to_string()).class("number");
+    let parameters = visit.rpc.module_parameters().await?.into_iter().map(|parameter| {
+        [
+            Cell::text(parameter.name),
+            cells::words(parameter.about),
+            number(parameter.value),
+            parameter.next.map_or_else(cells::none, number),
+        ]
+    });
+    let parameters = Block::table(
+        ("parameters", "Protocol 1 has no module parameters."),
+        ["name", "meaning", "value", "next_epoch"],
+        parameters,
+    );
+    Ok(Document::new("Council")
+        .section("Decisions", [needed, keys, forms(visit, &["review_decision"])])
+        .section("Disputes", [disputes])
+        .section("Members", member_table(visit, "/members", &Params::default())?)
+        .section("Basket", [basket(visit), forms(visit, &["list_in_basket"])])
+        .section("Parameters", [parameters, forms(visit, &["set_parameter"])]))
+}

@@ -1,0 +1,249 @@
+//! An account's history, newest first and with running balances: as a table, and as CSV.
+
+use serde_json::Value;
+use wmall_chain_api::{
+    ActivityEntry, ActivityFilter, ChainApiClient, ChangeView, Direction, Feed, PlaceView, show_amount,
+};
+use wmall_chain_runtime::{Audience, Sight, decode_act};
+use wmall_dashboard::{Block, Cell, show_time};
+use wmall_ledger::{AccountId, AssetId, Receipt, Transaction, Unsigned, decode};
+use wmall_till::inert;
+
+use crate::cells;
+use crate::error::{Result, invalid, unavailable};
+use crate::http::{Params, Reply};
+use crate::site::Visit;
+use crate::words;
+
+pub(super) const DAY_MS: u64 = 86_400_000;
+/// Maximum number of transactions in an export.
+const MAX_EXPORT: usize = 20_000;
+
+/// An entry of a feed, as far as the caller may see it.
+pub(super) struct Row {
+    receipt: Receipt,
+    unsigned: Option<Unsigned>,
+    summary: String,
+}
+
+impl Row {
+    fn new(visit: &Visit<'_>, entry: &ActivityEntry) -> Result<Self> {
+        let receipt: Receipt = decode(&entry.receipt.0)?;
+        let unsigned = entry
+            .transaction
+            .as_ref()
+            .map(|bytes| decode::<Transaction>(&bytes.0))
+            .transpose()?
+            .map(|found| found.unsigned);
+        let is_whole = visit.viewer.sight(unsigned.as_ref(), Some(&receipt)) == Sight::Whole;
+        let (receipt, unsigned) =
+            if is_whole { (receipt, unsigned) } else { (visit.viewer.own_part(&receipt), None) };
+        let summary = match &unsigned {
+            Some(unsigned) => words::action(&visit.names, unsigned, Some(&receipt)),
+            None => words::effects(&visit.names, &receipt),
+        };
+        Ok(Self { receipt, unsigned, summary })
+    }
+}
+
+fn signed(change: &ChangeView) -> i128 {
+    i128::from(change.units) * if change.direction == Direction::Out { -1 } else { 1 }
+}
+
+/// Returns the first indexed block at or after a time, or the height after the last final block.
+async fn height_at(visit: &Visit<'_>, time_ms: u64) -> Result<u64> {
+    let (mut low, mut high) = (visit.status.first_indexed.unwrap_or(1), visit.status.final_height + 1);
+    while low < high {
+        let middle = low.midpoint(high);
+        if visit.rpc.block(Some(middle)).await?.time_ms < time_ms { low = middle + 1 } else { high = middle }
+    }
+    Ok(low)
+}
+
+/// Returns the start of the UTC day in a parameter.
+fn day(query: &Params, name: &str) -> Result<Option<u64>> {
+    let Some(text) = query.optional::<String>(name)? else { return Ok(None) };
+    let time = humantime::parse_rfc3339(&format!("{text}T00:00:00Z")).ok();
+    let since = time.and_then(|time| time.duration_since(std::time::UNIX_EPOCH).ok());
+    since
+        .map(|since| Some(since.as_millis() as u64))
+        .ok_or_else(|| invalid(format!("{text:?} is not a date such as 2026-12-31")))
+}
+
+/// Reads the parameters `asset`, `direction`, `from`, `to` and `before`.
+pub(super) async fn filter(visit: &Visit<'_>, query: &Params) -> Result<ActivityFilter> {
+    let asset = query.optional::<String>("asset")?;
+    let asset = asset.map(|name| {
+        visit
+            .names
+            .find(&name)
+            .map(|asset| asset.id.0)
+            .ok_or_else(|| invalid(format!("there is no asset {name:?}")))
+    });
+    let direction = match query.text("direction") {
+        "" => None,
+        "in" => Some(Direction::In),
+        "out" => Some(Direction::Out),
+        _ => return Err(invalid("the direction must be \"in\" or \"out\"")),
+    };
+    let cursor = query.optional::<String>("before")?.map(|text| {
+        let place =
+            text.split_once('-').and_then(|(height, index)| height.parse().ok().zip(index.parse().ok()));
+        place
+            .map(|(height, index)| PlaceView { height, index })
+            .ok_or_else(|| invalid("this link to an older page is invalid"))
+    });
+    let (from, to, mut filter) = (day(query, "from")?, day(query, "to")?, ActivityFilter::default());
+    if from.zip(to).is_some_and(|(from, to)| from > to) {
+        return Err(invalid("the first day is after the last"));
+    }
+    (filter.asset, filter.direction, filter.before) = (asset.transpose()?, direction, cursor.transpose()?);
+    if let Some(from) = from {
+        filter.from_height = height_at(visit, from).await?;
+    }
+    if let Some(to) = to.filter(|_| filter.before.is_none()) {
+        filter.before = Some(PlaceView { height: height_at(visit, to + DAY_MS).await?, index: 0 });
+    }
+    Ok(filter)
+}
+
+/// Returns an entry's changes that the filter selects, or one `None` if there are no changes.
+fn changes(entry: &ActivityEntry, filter: &ActivityFilter) -> Vec<Option<ChangeView>> {
+    let fits = |change: &&ChangeView| {
+        filter.asset.is_none_or(|asset| asset == change.asset)
+            && filter.direction.is_none_or(|wanted| wanted == change.direction)
+    };
+    let all = Vec::from_iter(entry.changes.iter().filter(fits).copied().map(Some));
+    if all.is_empty() { vec![None] } else { all }
+}
+
+/// Returns the table of a page, with one row per balance change, and the parameter `before` of the next page.
+pub(super) async fn table(
+    visit: &Visit<'_>,
+    account: AccountId,
+    (filter, rows): (ActivityFilter, u32),
+) -> Result<(Vec<Block>, Option<String>)> {
+    if visit.status.first_indexed.is_none() {
+        return Ok((
+            vec![Block::Notice(
+                "No validator keeps a transaction index (rpc.index_blocks), so there is no history.".into(),
+            )],
+            None,
+        ));
+    }
+    let (page, names, mut all) =
+        (visit.rpc.activity(Feed::Account(account.into()), filter, rows).await?, &visit.names, Vec::new());
+    for entry in &page.entries {
+        let Row { receipt, summary, .. } = Row::new(visit, entry)?;
+        for (at, change) in changes(entry, &filter).into_iter().enumerate() {
+            let value = serde_json::json!({ "id": receipt.id, "height": entry.height, "summary": summary });
+            let first = Cell::new(&summary, value.clone())
+                .class("words")
+                .link(format!("/transactions/{}", receipt.id));
+            let [time, what] = if at == 0 {
+                [cells::time(entry.time_ms), first]
+            } else {
+                [Cell::new("", entry.time_ms), Cell::new("", value)]
+            };
+            let balance =
+                change.and_then(|change| Some(names.amount_cell(AssetId(change.asset), change.balance?)));
+            let change = change.map(|change| names.change_cell(AssetId(change.asset), signed(&change)));
+            all.push([time, what, change.unwrap_or_else(cells::none), balance.unwrap_or_else(cells::none)]);
+        }
+    }
+    let table =
+        Block::table(("history", "No transactions."), ["time", "transaction", "change", "balance"], all);
+    let is_cut = page.next.is_none() && page.first_indexed > filter.from_height.max(1);
+    let notice = is_cut.then(|| {
+        Block::Notice(format!(
+            "The validator's index starts at block {}; older entries are not listed.",
+            page.first_indexed
+        ))
+    });
+    Ok((
+        [table].into_iter().chain(notice).collect(),
+        page.next.map(|next| format!("{}-{}", next.height, next.index)),
+    ))
+}
+
+/// Returns the memo or the reference of an action, or an empty text.
+pub(crate) fn note(unsigned: &Unsigned, key: &str) -> String {
+    let action = decode_act(&unsigned.body).map(|(_, action)| action).unwrap_or_default();
+    let fields = action.as_object().and_then(|variant| variant.values().next()).unwrap_or(&Value::Null);
+    let only_entry =
+        fields.get("entries").filter(|entries| entries.get(1).is_none()).and_then(|entries| entries.get(0));
+    fields
+        .get("note")
+        .or(only_entry)
+        .unwrap_or(fields)
+        .get(key)
+        .and_then(Value::as_str)
+        .unwrap_or_default()
+        .into()
+}
+
+/// Exports the selected entries, oldest first. An export is complete or fails.
+pub(super) async fn csv(visit: &Visit<'_>, account: AccountId, query: &Params) -> Result<Reply> {
+    visit.require(Audience::Account(account))?;
+    let (mut filter, names, mut rows, mut count) = (filter(visit, query).await?, &visit.names, Vec::new(), 0);
+    loop {
+        let page = visit.rpc.activity(Feed::Account(account.into()), filter, 100).await?;
+        count += page.entries.len();
+        if count > MAX_EXPORT {
+            return Err(invalid(format!("an export has at most {MAX_EXPORT} transactions"))
+                .hint("Choose fewer days or one asset."));
+        }
+        if page.first_indexed > 1 && page.first_indexed >= filter.from_height {
+            let reason = format!(
+                "the validator's index starts at block {}, so the export would be incomplete",
+                page.first_indexed
+            );
+            return Err(invalid(reason).hint("Choose a later first day."));
+        }
+        for entry in &page.entries {
+            let Row { receipt, unsigned, summary } = Row::new(visit, entry)?;
+            let [memo, reference] = ["memo", "reference"]
+                .map(|key| unsigned.as_ref().map(|found| inert(&note(found, key))).unwrap_or_default());
+            for change in changes(entry, &filter).into_iter().rev() {
+                let figures = change.map(|change| {
+                    let (asset, sign) = (AssetId(change.asset), if signed(&change) < 0 { "-" } else { "" });
+                    let show = |units| show_amount(units, names.decimals(asset));
+                    [
+                        names.key(asset),
+                        format!("{sign}{}", show(change.units)),
+                        change.balance.map(show).unwrap_or_default(),
+                    ]
+                });
+                let start = [
+                    show_time(entry.time_ms),
+                    entry.height.to_string(),
+                    receipt.id.to_string(),
+                    inert(&summary),
+                ];
+                rows.push(
+                    [&start[..], &figures.unwrap_or_default(), &[memo.clone(), reference.clone()]].concat(),
+                );
+            }
+        }
+        filter.before = page.next;
+        if page.next.is_none() {
+            break;
+        }
+    }
+    rows.push(
+        ["time_utc", "block", "transaction", "summary", "asset", "change", "balance", "memo", "reference"]
+            .map(String::from)
+            .into(),
+    );
+    let mut out = csv::WriterBuilder::new()
+        .terminator(csv::Terminator::CRLF)
+        .from_writer("\u{feff}".as_bytes().to_vec());
+    rows.iter()
+        .rev()
+        .try_for_each(|row| out.write_record(row))
+        .map_err(|why| unavailable("internal", why))?;
+    Ok(Reply::File(
+        format!("history-{:.14}.csv", account.address()),
+        out.into_inner().map_err(|why| unavailable("internal", why))?,
+    ))
+}

@@ -1,0 +1,55 @@
+//! The pages that the explorer and the wallet share. Each page checks the caller's rights before it reads anything.
+
+pub(crate) mod account;
+pub(crate) mod asset;
+mod block;
+mod chain;
+mod charts;
+mod council;
+mod equity;
+mod gov;
+pub(crate) mod history;
+mod market;
+mod merchant;
+mod path;
+mod proof;
+mod search;
+pub(crate) mod transaction;
+
+use futures_util::FutureExt;
+
+use self::path::parsed;
+use crate::error::{Result, not_found};
+use crate::http::{Params, Reply};
+use crate::site::Visit;
+
+pub(crate) async fn route(visit: &Visit<'_>, path: &[&str], query: &Params) -> Result<Reply> {
+    let page = match *path {
+        [] | ["chain"] => chain::head(visit).boxed(),
+        ["blocks"] => chain::blocks(visit, query).boxed(),
+        ["blocks", height] => block::page(visit, parsed(height)?, query).boxed(),
+        ["transactions", id] => transaction::page(visit, parsed(id)?).boxed(),
+        ["accounts", id] => account::page(visit, parsed(id)?, query).boxed(),
+        ["assets"] => asset::list(visit, query).boxed(),
+        ["assets", name] => asset::page(visit, name).boxed(),
+        ["members"] => council::members(visit, query).boxed(),
+        ["council"] => council::page(visit).boxed(),
+        ["equity"] => equity::page(visit).boxed(),
+        ["market"] => market::page(visit, None).boxed(),
+        ["market", name] => market::page(visit, Some(name)).boxed(),
+        ["association"] => gov::association(visit).boxed(),
+        ["proposals"] => gov::proposals(visit, query).boxed(),
+        ["proposals", id] => gov::proposal(visit, parsed(id)?).boxed(),
+        ["merchants", id] => merchant::overview(visit, parsed(id)?, query).boxed(),
+        ["merchants", id, "staff"] => merchant::staff(visit, parsed(id)?).boxed(),
+        ["merchants", id, "statements"] => merchant::statements(visit, parsed(id)?, query).boxed(),
+        ["merchants", id, "statements", period] => {
+            merchant::statement(visit, parsed(id)?, parsed(period)?).boxed()
+        }
+        ["accounts", id, "history.csv"] => return history::csv(visit, parsed(id)?, query).boxed().await,
+        ["search"] => return search::search(visit, query.text("q")).boxed().await,
+        [ref subject @ .., "proof"] => return proof::file(visit, subject, query).boxed().await,
+        _ => return Err(not_found("there is no such page")),
+    };
+    page.await.map(Reply::Page)
+}

@@ -1,0 +1,28 @@
+//! Reads the segments of a page's path, and pages through lists.
+
+use std::str::FromStr;
+
+use wmall_dashboard::Block;
+
+use crate::error::{Result, not_found};
+use crate::http::Params;
+
+/// Number of rows on a page of a list.
+pub(super) const ROWS: usize = 25;
+
+pub(super) fn parsed<T: FromStr<Err: ToString>>(segment: &str) -> Result<T> {
+    segment.parse().map_err(|why: T::Err| not_found(format!("this link is invalid: {}", why.to_string())))
+}
+
+/// Returns the items that the parameter `skip` selects, and the links to the neighbouring pages.
+pub(super) fn paged<T>(
+    items: impl ExactSizeIterator<Item = T>,
+    path: &str,
+    query: &Params,
+) -> Result<(Vec<T>, Block)> {
+    let (skip, count): (usize, _) = (query.optional("skip")?.unwrap_or(0), items.len());
+    let link = |key, skip: usize| (key, query.url(path, &[("skip", &skip.to_string())]));
+    let previous = (skip > 0).then(|| link("previous", skip.saturating_sub(ROWS)));
+    let next = (skip.saturating_add(ROWS) < count).then(|| link("next", skip + ROWS));
+    Ok((items.skip(skip).take(ROWS).collect(), Block::Links(previous.into_iter().chain(next).collect())))
+}

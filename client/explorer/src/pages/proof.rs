@@ -1,0 +1,105 @@
+//! The proof file of each page, at the page's path with `/proof` appended.
+
+use wmall_chain_runtime::{Audience, Sight};
+use wmall_client::Claim;
+use wmall_ledger::{AccountId, AssetId, TransactionId};
+
+use super::path::parsed;
+use super::{asset, merchant, transaction};
+use crate::error::{Result, not_found};
+use crate::http::{Params, Reply};
+use crate::site::Visit;
+
+fn member(visit: &Visit<'_>, account: &AccountId) -> Result<u32> {
+    visit
+        .names
+        .members
+        .get(account)
+        .map(|member| member.id)
+        .ok_or_else(|| not_found("this account is not a member"))
+}
+
+fn of_asset(visit: &Visit<'_>, asset: AssetId) -> Result<Vec<Claim>> {
+    let mut claims = vec![Claim::Asset { asset }, Claim::Terms { asset }];
+    if let Some(merchant) = visit.names.program_of(asset).map(|program| program.merchant) {
+        let deposit = Claim::Deposit { member: member(visit, &merchant)? };
+        claims.extend([
+            Claim::Points { merchant },
+            Claim::Rate { merchant },
+            Claim::Member { account: merchant },
+            deposit,
+        ]);
+        claims.push(Claim::Listing { asset });
+    }
+    if let Some(backing) = visit.names.backing.as_ref().filter(|backing| backing.asset == asset) {
+        claims.extend(backing.gateways.iter().map(|gateway| Claim::Gateway { member: gateway.id }));
+        claims.extend(backing.basket.iter().map(|valued| Claim::Listing { asset: valued.listing.asset }));
+    }
+    Ok(claims)
+}
+
+pub(super) async fn file(visit: &Visit<'_>, subject: &[&str], query: &Params) -> Result<Reply> {
+    let (name, claims) = match *subject {
+        ["blocks", height] => {
+            let height = parsed(height)?;
+            (format!("block-{height}"), vec![Claim::Block { height }])
+        }
+        ["transactions", id] => {
+            let id = parsed(id)?;
+            let found = transaction::find(visit, id)
+                .await?
+                .ok_or_else(|| not_found("this transaction is not final"))?;
+            visit.require(if found.sight == Sight::Whole {
+                Audience::Everyone
+            } else {
+                Audience::Auditors
+            })?;
+            (
+                format!("transaction-{:.12}", id.to_string()),
+                vec![Claim::Transaction { id: TransactionId(id.0) }],
+            )
+        }
+        ["accounts", id] => {
+            let account = parsed(id)?;
+            visit.require(Audience::Account(account))?;
+            let asset = asset::find(visit, query.text("asset"))?.id;
+            let mut claims =
+                vec![Claim::Balance { account, asset }, Claim::Asset { asset }, Claim::Terms { asset }];
+            let merchant = visit.names.program_of(asset).map(|program| program.merchant);
+            claims.extend(
+                merchant
+                    .into_iter()
+                    .flat_map(|merchant| [Claim::Points { merchant }, Claim::Rate { merchant }]),
+            );
+            (format!("balance-{}", visit.names.key(asset)), claims)
+        }
+        ["assets", name] => {
+            let asset = asset::find(visit, name)?.id;
+            (format!("asset-{}", visit.names.key(asset)), of_asset(visit, asset)?)
+        }
+        ["members", id] => {
+            let account = parsed(id)?;
+            let member = member(visit, &account)?;
+            (format!("member-{member}"), vec![Claim::Member { account }, Claim::Gateway { member }])
+        }
+        ["merchants", id, "statements", period] => {
+            let (account, period) = (parsed(id)?, parsed(period)?);
+            merchant::closed(visit, account, period).await?;
+            (
+                format!("statement-{period}"),
+                vec![Claim::Statement { member: member(visit, &account)?, period }],
+            )
+        }
+        ["equity"] => {
+            let asset = visit.names.wmall().map(|asset| Claim::Asset { asset });
+            ("equity".into(), asset.into_iter().chain([Claim::Grants, Claim::Income]).collect())
+        }
+        ["association"] => ("election".into(), vec![Claim::Election]),
+        ["proposals", id] => {
+            let id = parsed(id)?;
+            (format!("proposal-{id}"), vec![Claim::Proposal { id }])
+        }
+        _ => return Err(not_found("this page has no proof")),
+    };
+    Ok(Reply::File(format!("{name}.proof"), visit.site.chain.proof_file(&claims).await?))
+}

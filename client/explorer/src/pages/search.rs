@@ -1,0 +1,126 @@
+//! The search box: a height, transaction, address, symbol, merchant or reference.
+
+use serde_json::{Value, json};
+use wmall_chain_api::{ChainApiClient, Hex};
+use wmall_chain_runtime::Audience;
+use wmall_dashboard::{Block, Cell, Document};
+use wmall_ledger::{AccountId, BadAddress};
+
+use crate::cells::{self, account_path};
+use crate::error::{Result, invalid, not_found};
+use crate::http::Reply;
+use crate::site::Visit;
+
+const MAX_RESULTS: usize = 25;
+/// Number of members among whose references an auditor's search looks.
+const MAX_SENDERS: usize = 100;
+
+/// The kind, the label and the path of a result.
+type Found = (&'static str, String, String);
+
+/// Returns the page that the caller may see of an account: its own, or else that of its points.
+fn page_of(visit: &Visit<'_>, account: &AccountId) -> String {
+    match visit.names.programs.get(account) {
+        _ if visit.viewer.may_see(Audience::Account(*account)) => account_path(account),
+        Some(program) => format!("/assets/{}", visit.names.key(program.asset)),
+        None if visit.names.members.contains_key(account) => "/members".into(),
+        None => account_path(account),
+    }
+}
+
+/// A reference counts per sender, so it is looked up for the caller's accounts, or for the address or symbol that
+/// precedes it.
+async fn references(visit: &Visit<'_>, text: &str) -> Result<Vec<Found>> {
+    let (names, viewer) = (&visit.names, &visit.viewer);
+    let members = names
+        .members
+        .keys()
+        .take(if viewer.is_auditor { MAX_SENDERS } else { 0 })
+        .filter(|id| !viewer.accounts.contains(id));
+    let mut candidates = Vec::from_iter(viewer.accounts.iter().chain(members).map(|sender| (*sender, text)));
+    if let Some((first, reference)) = text.split_once(' ') {
+        let sender = first.parse().ok().or_else(|| Some(names.program_of(names.find(first)?.id)?.merchant));
+        candidates.extend(
+            sender.filter(|id| viewer.may_see(Audience::Account(*id))).map(|id| (id, reference.trim())),
+        );
+    }
+    let mut found = Vec::new();
+    for (sender, reference) in candidates {
+        for (module, query) in [
+            ("payments", json!({ "reference": { "sender": sender, "reference": reference } })),
+            ("points", json!({ "entry": { "merchant": sender, "reference": reference } })),
+        ] {
+            if let Some(Ok(id)) =
+                visit.query::<Value>(module, query).await?["transaction"].as_str().map(str::parse::<Hex>)
+            {
+                found.push((
+                    "reference",
+                    format!("{reference} of {}", names.who(&sender)),
+                    format!("/transactions/{id}"),
+                ));
+            }
+        }
+    }
+    Ok(found)
+}
+
+pub(super) async fn search(visit: &Visit<'_>, text: &str) -> Result<Reply> {
+    if !(1..=300).contains(&text.len()) {
+        return Err(invalid("a search needs 1 to 300 bytes"));
+    }
+    match text.parse::<AccountId>() {
+        Ok(id) if !text.to_lowercase().starts_with("wmall") && !is_account(visit, id).await => {
+            return Ok(Reply::Redirect(format!("/transactions/{id}")));
+        }
+        Ok(account) | Err(BadAddress::KeyAsAccount(account)) => {
+            return Ok(Reply::Redirect(page_of(visit, &account)));
+        }
+        Err(why @ BadAddress::Mistyped(_)) if text.len() > 40 && !text.contains(' ') => {
+            return Err(invalid(why));
+        }
+        Err(_) => {}
+    }
+    let (names, lower) = (&visit.names, text.to_lowercase());
+    let height = text
+        .trim_start_matches('#')
+        .replace(',', "")
+        .parse()
+        .ok()
+        .filter(|height| (1..=visit.status.height).contains(height));
+    let mut found = Vec::from_iter(
+        height.map(|height: u64| ("block", format!("Block {height}"), format!("/blocks/{height}"))),
+    );
+    let by_symbol = names.find(text).filter(|_| text.parse::<u32>().is_err());
+    found.extend(
+        by_symbol.map(|asset| ("asset", asset.name.clone(), format!("/assets/{}", names.key(asset.id)))),
+    );
+    let members = names
+        .members
+        .values()
+        .filter(|member| by_symbol.is_none() && member.name.to_lowercase().contains(&lower));
+    found.extend(
+        members
+            .take(MAX_RESULTS)
+            .map(|member| ("member", member.name.clone(), page_of(visit, &member.account))),
+    );
+    found.extend(references(visit, text).await?);
+    match &found[..] {
+        [] => Err(not_found(format!("nothing that you may see matches {text:?}"))),
+        [(.., path)] => Ok(Reply::Redirect(path.clone())),
+        all => {
+            let rows = all.iter().map(|(kind, label, path)| {
+                [Cell::text(kind), cells::link(label, path.clone()).class("words")]
+            });
+            Ok(Document::new("Search")
+                .section("", [Block::table(("results", ""), ["kind", "result"], rows)])
+                .into())
+        }
+    }
+}
+
+/// Whether hexadecimal digits name a member, or an account with balances that the caller may see.
+async fn is_account(visit: &Visit<'_>, id: AccountId) -> bool {
+    visit.names.members.contains_key(&id)
+        || visit.viewer.may_see(Audience::Account(id))
+            && visit.rpc.account(id.into(), None).await.is_ok_and(|view| !view.holdings.is_empty())
+}

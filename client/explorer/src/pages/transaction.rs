@@ -1,0 +1,131 @@
+//! A transaction in words, with its stage, fee, events and failure reason.
+
+use wmall_chain_api::{ChainApiClient, Hex, Stage, TransactionState};
+use wmall_chain_runtime::{Audience, Sight, decode_act, error_code, explain, first_use};
+use wmall_dashboard::{Block, Cell, Document};
+use wmall_ledger::{AssetId, FinalReceipt, Receipt, Transaction, TransactionId, Unsigned, decode};
+
+use crate::cells::{self, badge, name_of};
+use crate::error::{Result, not_found, sentence};
+use crate::site::Visit;
+use crate::words;
+
+/// Longest action that is shown in full, in bytes of JSON.
+const MAX_ACTION: usize = 4096;
+
+/// A final transaction or scheduled action.
+pub(super) struct Found {
+    pub(super) sight: Sight,
+    unsigned: Option<Unsigned>,
+    proof: FinalReceipt,
+}
+
+/// Returns a final transaction that the caller may see at least in part, or `None` if it is not final.
+pub(super) async fn find(visit: &Visit<'_>, id: Hex) -> Result<Option<Found>> {
+    if visit.rpc.lookup(id).await?.state != TransactionState::Final {
+        return Ok(None);
+    }
+    let view = visit.rpc.transaction(id).await?;
+    let Some(proof) = view.proof.filter(|_| view.stage == Stage::Final) else { return Ok(None) };
+    let proof: FinalReceipt = decode(&proof.0)?;
+    let unsigned = view
+        .transaction
+        .map(|bytes| decode::<Transaction>(&bytes.0))
+        .transpose()?
+        .map(|found| found.unsigned);
+    let sight = visit.viewer.sight(unsigned.as_ref(), Some(&proof.receipt));
+    if sight == Sight::Nothing {
+        visit.require(Audience::Auditors)?;
+    }
+    Ok(Some(Found { sight, unsigned, proof }))
+}
+
+/// Returns the texts that users have attached to an action.
+pub(crate) fn notes(unsigned: &Unsigned) -> Vec<(&'static str, Cell)> {
+    let note = |key| {
+        Some(super::history::note(unsigned, key))
+            .filter(|text| !text.is_empty())
+            .map(|text| (key, cells::words(text)))
+    };
+    ["memo", "reference", "reason"].into_iter().filter_map(note).collect()
+}
+
+fn result(receipt: &Receipt) -> Vec<(&'static str, Cell)> {
+    match (receipt.code, first_use(receipt)) {
+        (0, None) => vec![("result", badge("succeeded", "stable"))],
+        (0, Some(first)) => {
+            vec![("result", badge("repeated", "warning")), ("first_use", cells::transaction(first))]
+        }
+        (code, _) => vec![
+            ("result", badge("failed", "danger")),
+            ("failure_reason", cells::words(sentence(&explain(code)))),
+            ("error_code", cells::id(error_code(code))),
+            ("result_code", cells::count(code.into())),
+        ],
+    }
+}
+
+/// The page of a transaction that is not final. Only the state is known, which reveals nothing of its content.
+async fn unfinished(visit: &Visit<'_>, id: Hex) -> Result<Document> {
+    let state = visit.site.chain.transaction_status(id).await?.state;
+    let (grade, text) = match state {
+        TransactionState::Unknown => return Err(not_found("no validator knows a transaction with this id")),
+        TransactionState::Dropped | TransactionState::Expired => {
+            ("danger", "The transaction has not been executed.")
+        }
+        _ => ("warning", "The transaction is on its way. This page follows it."),
+    };
+    let facts = Block::Facts(vec![("id", cells::id(id)), ("stage", badge(&name_of(state), grade))]);
+    let page = Document::new("Transaction").section("", [Block::text(text), facts]).section("Events", []);
+    Ok(if grade == "warning" { page.live() } else { page })
+}
+
+pub(super) async fn page(visit: &Visit<'_>, id: Hex) -> Result<Document> {
+    let Some(Found { sight, unsigned, proof }) = find(visit, id).await? else {
+        return unfinished(visit, id).await;
+    };
+    let (names, is_whole) = (&visit.names, sight == Sight::Whole);
+    let (receipt, unsigned) =
+        if is_whole { (proof.receipt, unsigned) } else { (visit.viewer.own_part(&proof.receipt), None) };
+    let summary = unsigned
+        .as_ref()
+        .map_or_else(|| words::effects(names, &receipt), |found| words::action(names, found, Some(&receipt)));
+    let mut facts = vec![("id", cells::id(TransactionId(id.0))), ("stage", badge("final", "stable"))];
+    facts.extend(result(&receipt));
+    facts.extend([
+        ("block", cells::block(proof.header.sequence.0)),
+        ("time", cells::time(proof.header.time.0)),
+    ]);
+    let mut details = Vec::new();
+    if let Some(unsigned) = &unsigned {
+        let fee_asset = receipt.ledger_events().last().and_then(|event| event.asset()).unwrap_or(AssetId(0));
+        facts.push(("sender", visit.account(&unsigned.sender)));
+        facts.extend(unsigned.fee_payer.map(|payer| ("fee_payer", visit.account(&payer))));
+        facts.push((
+            "fee",
+            if receipt.fee == 0 {
+                Cell::new("none", serde_json::Value::Null)
+            } else {
+                names.amount_cell(fee_asset, receipt.fee)
+            },
+        ));
+        facts.extend(notes(unsigned));
+        if let Some((module, action)) = decode_act(&unsigned.body) {
+            let text = Some(action.to_string()).filter(|text| text.len() <= MAX_ACTION);
+            let action =
+                Cell::new(text.as_deref().unwrap_or("Too long to show; the JSON form has it."), action);
+            details.push(Block::Facts(vec![("module", Cell::text(module)), ("action", action.class("id"))]));
+        }
+    }
+    let proof = match is_whole {
+        true => Block::Links(vec![("proof_file", format!("/transactions/{id}/proof"))]),
+        false => Block::text(
+            "This transaction has other recipients, so only your part is shown. Your account's page offers a proof of your balance.",
+        ),
+    };
+    let events = receipt.events.iter().map(|event| [cells::words(words::event(names, event))]);
+    let events = Block::table(("events", "The transaction had no effect on any balance."), ["event"], events);
+    let head = [Block::Figures(vec![("summary", cells::words(summary))]), Block::Facts(facts), proof];
+    let page = Document::new("Transaction").section("", head).section("Events", [events]);
+    Ok(if details.is_empty() { page } else { page.section("As signed", details) })
+}

@@ -1,0 +1,109 @@
+//! Signing in to an explorer: the browser gets a challenge, and the user's key signs it somewhere else.
+//!
+//! The challenge starts with the explorer's URL, so a response is useless at another site. Challenges and sessions
+//! are cookies that the explorer authenticates with a secret of its process, so callers cannot fill any table.
+
+use wmall_chain_api::{Hex, KeyFile};
+use wmall_ledger::{AccountId, encode};
+use wmall_rbft::{Checker, PublicKey, Signer, Zip215};
+use wmall_runtime::random;
+
+const MARK: &str = "/login#";
+
+pub(crate) fn secret() -> String {
+    Hex(random::bytes()).to_string()
+}
+
+/// Compares two secrets in constant time.
+pub(crate) fn is_same(one: &str, other: &str) -> bool {
+    blake3::hash(one.as_bytes()) == blake3::hash(other.as_bytes())
+}
+
+pub(crate) fn new_challenge(url: &str) -> String {
+    format!("{url}{MARK}{:.32}", secret())
+}
+
+fn signed(challenge: &str, account: &AccountId) -> [u8; 32] {
+    blake3::derive_key("wmall 2026 sign-in v1", &encode(&(challenge, account)))
+}
+
+/// Signs an explorer's challenge for `account`. Returns the explorer's URL and the response, or `None` if the text is
+/// not a challenge. The signature cannot authorise a transaction.
+pub fn sign_challenge<'a>(
+    challenge: &'a str,
+    key: &KeyFile,
+    account: &AccountId,
+) -> Option<(&'a str, String)> {
+    let challenge = challenge.trim();
+    let (url, nonce) = challenge.split_once(MARK)?;
+    let is_valid =
+        url.starts_with("http") && nonce.len() == 32 && challenge.bytes().all(|byte| byte.is_ascii_graphic());
+    let signature = key.signer().sign(&signed(challenge, account));
+    let [first, second] = [signature.first_chunk()?, signature.last_chunk()?].map(|half| Hex(*half));
+    is_valid.then(|| (url, format!("{}.{}.{first}.{second}", account.address(), Hex(key.public()))))
+}
+
+/// Returns the account and the key of a valid response. The caller must check that the key belongs to the account.
+pub(crate) fn check_response(challenge: &str, response: &str) -> Option<(AccountId, PublicKey)> {
+    let response: String = response.split_whitespace().collect();
+    let parts = response
+        .split('.')
+        .map(|part| part.parse::<Hex>().ok().map(|part| part.0))
+        .collect::<Option<Vec<_>>>()?;
+    let [account, key, first, second] = parts[..] else { return None };
+    let (account, signature) = (AccountId(account), [first, second].concat().try_into().ok()?);
+    Zip215.check(&key, &signed(challenge, &account), &signature).then_some((account, key))
+}
+
+/// Authenticates the values of cookies.
+pub(crate) struct Seal([u8; 32]);
+
+impl Seal {
+    pub(crate) fn new() -> Self {
+        Self(random::bytes())
+    }
+
+    /// Returns a cookie's value for `text`, which is valid for `purpose` until a time.
+    pub(crate) fn close(&self, purpose: &str, text: &str, until_ms: u64) -> String {
+        format!("{until_ms}~{}~{text}", blake3::keyed_hash(&self.0, &encode(&(purpose, text, until_ms))))
+    }
+
+    pub(crate) fn open<'a>(&self, purpose: &str, cookie: &'a str, now_ms: u64) -> Option<&'a str> {
+        let [until, _, text] = Vec::from_iter(cookie.splitn(3, '~'))[..] else { return None };
+        let until_ms = until.parse().ok().filter(|until| now_ms < *until)?;
+        is_same(&self.close(purpose, text, until_ms), cookie).then_some(text)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_response_holds_for_one_challenge_site_and_account() {
+        let (key, challenge) = (KeyFile::of_seed([1; 32]), new_challenge("https://a.example"));
+        let (url, response) = sign_challenge(&challenge, &key, &key.account()).unwrap();
+        assert_eq!(url, "https://a.example");
+        assert_eq!(
+            check_response(&challenge, &format!(" {response}\r\n")),
+            Some((key.account(), key.public()))
+        );
+        assert_eq!(check_response(&new_challenge(url), &response), None);
+        assert_eq!(check_response(&challenge.replace("//a.", "//b."), &response), None);
+        let other = response.replace(&key.account().address(), &AccountId([2; 32]).address());
+        assert_eq!(check_response(&challenge, &other), None);
+        assert_eq!(sign_challenge("pay me", &key, &key.account()), None);
+    }
+
+    #[test]
+    fn a_cookie_holds_for_one_purpose_process_and_time() {
+        let seal = Seal::new();
+        let cookie = seal.close("session", "a~b", 10);
+        assert_eq!(seal.open("session", &cookie, 9), Some("a~b"));
+        assert_eq!(seal.open("session", &cookie, 10), None);
+        assert_eq!(seal.open("challenge", &cookie, 9), None);
+        assert_eq!(seal.open("session", &cookie.replace("a~b", "a~c"), 9), None);
+        assert_eq!(seal.open("session", &format!("9{cookie}"), 11), None);
+        assert_eq!(Seal::new().open("session", &cookie, 9), None);
+    }
+}

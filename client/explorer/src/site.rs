@@ -1,0 +1,223 @@
+//! The connection to the validators that all requests share, and what one request knows of the chain and its caller.
+
+use std::convert::Infallible;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use jsonrpsee_ws_client::WsClient;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use wmall_chain_api::{ChainApiClient, StatusView};
+use wmall_chain_runtime::members::Offices;
+use wmall_chain_runtime::{Audience, Viewer};
+use wmall_client::{ChainClient, Client};
+use wmall_dashboard::Block;
+use wmall_dashboard::{Cell, Frame};
+use wmall_ledger::AccountId;
+use wmall_ledger::AssetId;
+use wmall_runtime::clock::now_ms;
+
+use crate::cells::account_path;
+use crate::error::{Result, denied};
+use crate::names::{self, Names, short};
+
+/// The time between two polls of all validators.
+const POLL: Duration = Duration::from_secs(3);
+/// A validator that takes longer to report its status is replaced.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(3);
+/// The number of blocks by which pages may lag before they have a warning.
+const MAX_LAG: u64 = 50;
+
+/// Each validator's address and its status, if it responded.
+pub(crate) type Statuses = Vec<(String, Option<StatusView>)>;
+
+pub(crate) struct Site {
+    pub(crate) chain: Arc<ChainClient>,
+    /// The cluster that has the chain's archive, if the configuration has an identity for it.
+    pub(crate) store: Option<Client>,
+    rpc: Mutex<Option<Arc<WsClient>>>,
+    /// The names, the height at which they were read, and the earliest time to read them again.
+    names: tokio::sync::Mutex<Option<(Arc<Names>, u64, Instant)>>,
+    statuses: Mutex<Statuses>,
+    /// The height of the last transaction that this process sent. Pages must not be older.
+    sent_height: AtomicU64,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Site {
+    pub(crate) fn new(chain: ChainClient, store: Option<Client>) -> Self {
+        let (rpc, names, statuses, sent_height) = Default::default();
+        Self { chain: chain.into(), store, rpc, names, statuses, sent_height }
+    }
+
+    /// Polls the validators until the future is dropped.
+    pub(crate) async fn watch(&self) -> Infallible {
+        loop {
+            let all = self.chain.statuses().await.into_iter();
+            *lock(&self.statuses) = all.map(|(address, status)| (address.to_string(), status.ok())).collect();
+            tokio::time::sleep(POLL).await;
+        }
+    }
+
+    pub(crate) fn statuses(&self) -> Statuses {
+        lock(&self.statuses).clone()
+    }
+
+    /// Returns the median of the validators' final heights, which one liar cannot raise.
+    fn chain_height(&self) -> u64 {
+        let mut heights =
+            Vec::from_iter(self.statuses().into_iter().filter_map(|(_, status)| Some(status?.final_height)));
+        heights.sort_unstable();
+        heights.get(heights.len().saturating_sub(1) / 2).copied().unwrap_or(0)
+    }
+
+    pub(crate) fn sent(&self, height: u64) {
+        self.sent_height.fetch_max(height, Ordering::Relaxed);
+    }
+
+    /// Returns the shared connection, after replacing it if its validator is unresponsive or lags.
+    pub(crate) async fn connection(&self) -> Result<(Arc<WsClient>, StatusView)> {
+        let wanted = self.chain_height().max(self.sent_height.load(Ordering::Relaxed));
+        let known = lock(&self.rpc).clone();
+        if let Some(rpc) = known
+            && let Ok(Ok(status)) = tokio::time::timeout(STATUS_TIMEOUT, rpc.status()).await
+            && !status.is_behind()
+            && status.final_height >= wanted
+        {
+            return Ok((rpc, status));
+        }
+        let rpc = Arc::new(self.chain.any_indexed(wanted).await?);
+        *lock(&self.rpc) = Some(rpc.clone());
+        let status = rpc.status().await?;
+        Ok((rpc, status))
+    }
+
+    /// Returns the names as of `height`. On a busy chain, reading them takes at most a tenth of the time.
+    async fn names(&self, rpc: &WsClient, height: u64) -> Result<Arc<Names>> {
+        let (mut cached, started) = (self.names.lock().await, Instant::now());
+        if let Some((names, read_at, next)) = &*cached
+            && (*read_at == height || started < *next && *read_at >= self.sent_height.load(Ordering::Relaxed))
+        {
+            return Ok(names.clone());
+        }
+        let names = Arc::new(Names::load(rpc, now_ms()).await?);
+        *cached = Some((names.clone(), height, started + started.elapsed() * 10));
+        Ok(names)
+    }
+
+    /// Prepares a request of the holder of `account`, or of a visitor.
+    pub(crate) async fn visit(&self, account: Option<AccountId>, is_auditor: bool) -> Result<Visit<'_>> {
+        let (rpc, status) = self.connection().await?;
+        let Offices { merchants, governs } = match account {
+            Some(account) => names::query(&rpc, "members", json!({ "offices": account })).await?,
+            None => Offices::default(),
+        };
+        let viewer = Viewer { accounts: account.into_iter().chain(merchants).collect(), governs, is_auditor };
+        let (names, lag) =
+            (self.names(&rpc, status.height).await?, self.chain_height().saturating_sub(status.final_height));
+        Ok(Visit { site: self, rpc, status, lag, names, viewer, can_sign: false })
+    }
+}
+
+/// One request's view of the chain.
+pub(crate) struct Visit<'a> {
+    pub(crate) site: &'a Site,
+    pub(crate) rpc: Arc<WsClient>,
+    /// The status of the validator that serves the request.
+    pub(crate) status: StatusView,
+    /// The number of blocks by which that validator is behind most others.
+    pub(crate) lag: u64,
+    pub(crate) names: Arc<Names>,
+    pub(crate) viewer: Viewer,
+    /// Whether this is a wallet, whose pages link to its forms.
+    pub(crate) can_sign: bool,
+}
+
+impl Visit<'_> {
+    pub(crate) async fn query<T: DeserializeOwned>(&self, module: &str, query: Value) -> Result<T> {
+        names::query(&self.rpc, module, query).await
+    }
+
+    pub(crate) fn require(&self, audience: Audience) -> Result<()> {
+        let hint = match self.viewer.accounts.is_empty() {
+            true => "Sign in with a key that may see it.",
+            false => "A holder sees its own account, staff see their merchant, and auditors see everything.",
+        };
+        self.viewer.may_see(audience).then_some(()).ok_or_else(|| denied("this page is not public", hint))
+    }
+
+    /// An account, linked to its page if the caller may see that, or else to a merchant's points.
+    pub(crate) fn account(&self, account: &AccountId) -> Cell {
+        let cell = self.names.account_cell(account);
+        match self.names.programs.get(account) {
+            _ if self.viewer.may_see(Audience::Account(*account)) => cell.link(account_path(account)),
+            Some(program) => cell.link(format!("/assets/{}", self.names.key(program.asset))),
+            None => cell,
+        }
+    }
+
+    /// Returns the links to a wallet's forms. The explorer has none.
+    pub(crate) fn forms(&self, all: &[&'static str], query: &str) -> Block {
+        Block::Links(
+            all.iter().filter(|_| self.can_sign).map(|name| (*name, format!("/do/{name}{query}"))).collect(),
+        )
+    }
+
+    /// Whether the chain has a market for this asset.
+    pub(crate) fn is_traded(&self, asset: AssetId) -> bool {
+        self.status.protocol.as_ref().is_some_and(|protocol| protocol.current >= 3)
+            && (self.names.wmall() == Some(asset) || self.names.program_of(asset).is_some())
+    }
+
+    /// Returns the merchants that the caller is, or works for.
+    pub(crate) fn merchants(&self) -> impl Iterator<Item = &AccountId> {
+        self.viewer.accounts.iter().filter(|account| self.names.programs.contains_key(account))
+    }
+
+    /// Returns the links and warnings around a page.
+    pub(crate) fn frame(&self) -> Frame<'static> {
+        let home =
+            if self.can_sign { vec![("Wallet", "/"), ("Chain", "/chain")] } else { vec![("Chain", "/")] };
+        let public = [("Blocks", "/blocks"), ("Assets", "/assets"), ("Members", "/members")];
+        let mut pages =
+            Vec::from_iter(home.into_iter().chain(public).map(|(label, path)| (label, path.to_string())));
+        pages.extend(self.names.wmall().map(|_| ("WMALL", "/equity".into())));
+        pages.extend(
+            self.merchants()
+                .next()
+                .map(|merchant| ("Merchant", format!("/merchants/{}", merchant.address()))),
+        );
+        pages.extend(self.viewer.may_see(Audience::Governance).then(|| ("Council", "/council".into())));
+        let role = if self.viewer.is_auditor { " (auditor)" } else { "" };
+        let banner = match () {
+            () if self.status.is_stalled() => {
+                Some("The chain has stalled: transactions are waiting for a block.".into())
+            }
+            () if self.lag > MAX_LAG || self.status.is_behind() => Some(format!(
+                "These pages are out of date: the validator that serves them is {} blocks behind.",
+                self.lag
+            )),
+            () => None,
+        };
+        Frame {
+            pages,
+            has_search: true,
+            user: self
+                .viewer
+                .accounts
+                .first()
+                .map(|own| (format!("{}{role}", self.names.who(own)), account_path(own))),
+            banner,
+            footer: format!(
+                "Chain {} as {} reports it. Times are in UTC. To check a proof file offline, run: wmall chain verify --proof FILE.",
+                short(&self.status.chain.to_string()),
+                self.status.name
+            ),
+            ..Frame::default()
+        }
+    }
+}

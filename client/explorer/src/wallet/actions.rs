@@ -1,0 +1,271 @@
+//! Actions between their review and their outcome, at `/actions/ID`.
+//!
+//! Confirming takes the plan out of its action, so it runs once however often the button is pressed. It runs in its
+//! own task, so closing the page does not interrupt it.
+
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use tokio::sync::watch;
+use wmall_chain_api::{Hex, KeyFile, MemberSecret, Stage};
+use wmall_chain_runtime::council::Act;
+use wmall_chain_runtime::points::Program;
+use wmall_client::{Acknowledged, ChainError};
+use wmall_dashboard::{Block, Cell, Document, Form};
+use wmall_ledger::{FinalReceipt, Transaction, Unsigned, encode};
+use wmall_till::{Export, Till};
+
+use crate::cells::{self, count};
+use crate::error::{PageError, Result, invalid, not_found, unavailable};
+use crate::http::Reply;
+use crate::sign_in::secret;
+use crate::site::Site;
+
+const MAX_ACTIONS: usize = 64;
+/// The time within which a review must be confirmed.
+const REVIEW_LIFE: Duration = Duration::from_secs(600);
+/// How long a confirmation waits for the outcome, before it shows a page that follows the action.
+const WAIT: Duration = Duration::from_secs(10);
+
+/// What confirming does.
+pub(super) enum Plan {
+    /// Sends a transaction of the wallet's account, unless its fee has risen above this.
+    Own(Box<Unsigned>, u64),
+    /// Signs a council decision, and sends it if it has enough signatures then.
+    Decision(Box<Transaction>),
+    Import(Box<(Export, Program, MemberSecret)>),
+}
+
+pub(super) struct Review {
+    pub(super) summary: String,
+    pub(super) facts: Vec<(&'static str, Cell)>,
+    pub(super) plan: Plan,
+}
+
+#[derive(Clone)]
+enum State {
+    InReview,
+    /// With the number of an import's rows that are done.
+    Running(u64),
+    Final(Hex),
+    /// A decision that must go on as a file, and what to do with it.
+    Signed(Vec<u8>, &'static str),
+    Imported {
+        recorded: u64,
+        repeated: u64,
+    },
+    /// With the transaction that may still execute, if any.
+    Failed(PageError, Option<Hex>),
+}
+
+struct Action {
+    id: String,
+    summary: String,
+    facts: Vec<(&'static str, Cell)>,
+    created: Instant,
+    plan: Mutex<Option<Plan>>,
+    state: watch::Sender<State>,
+}
+
+#[derive(Default)]
+pub(super) struct Actions(Mutex<VecDeque<Arc<Action>>>);
+
+fn executed(site: &Site, proof: &FinalReceipt) -> State {
+    site.sent(proof.header.sequence.0);
+    State::Final(proof.receipt.id.into())
+}
+
+async fn send(site: &Site, key: &KeyFile, unsigned: Unsigned, fee: u64) -> Result<State> {
+    if site.chain.simulate(&unsigned, &[key.public()]).await?.fee > fee {
+        return Err(
+            invalid("the fee has risen since your review").hint("Nothing was sent. Start the action again.")
+        );
+    }
+    Ok(match site.chain.execute(key, unsigned.body, Stage::Final).await {
+        Ok(done) => match done.acknowledged {
+            Acknowledged::Final(proof) => executed(site, &proof),
+            Acknowledged::Ordered(_) => State::Final(done.id),
+        },
+        Err(failed) => State::Failed(failed.error.into(), failed.in_doubt.map(|(id, _)| id)),
+    })
+}
+
+async fn decide(site: &Site, key: &KeyFile, mut decision: Transaction) -> State {
+    let needed = usize::from(decision.unsigned.signatures);
+    if decision.signatures.len() < needed {
+        key.add_to(&mut decision);
+    }
+    if decision.signatures.len() < needed {
+        return State::Signed(
+            encode(&decision),
+            "Send the file to another council member, who opens it under \"Review decision\".",
+        );
+    }
+    if matches!(Act::of(&decision.unsigned.body), Some(Act::Membership { .. } | Act::Upgrade { .. })) {
+        return State::Signed(
+            encode(&decision),
+            "Send the file with wmall chain submit, which first checks that the chain would keep running.",
+        );
+    }
+    match site.chain.send(&decision).await {
+        Ok(proof) => executed(site, &proof),
+        Err(error) => {
+            let is_open = matches!(error, ChainError::Timeout { .. }) || error.is_unconfirmed();
+            State::Failed(error.into(), is_open.then(|| decision.unsigned.id().into()))
+        }
+    }
+}
+
+impl Action {
+    async fn run(&self, plan: Plan, site: &Site, key: KeyFile) -> Result<State> {
+        if self.created.elapsed() > REVIEW_LIFE {
+            return Err(invalid("the review is more than ten minutes old")
+                .hint("Nothing was sent. Start the action again."));
+        }
+        match plan {
+            Plan::Own(unsigned, fee) => Box::pin(send(site, &key, *unsigned, fee)).await,
+            Plan::Decision(decision) => Ok(Box::pin(decide(site, &key, *decision)).await),
+            Plan::Import(parts) => {
+                let (mut export, program, secret) = *parts;
+                let till = Till { chain: site.chain.clone(), key, program, secret };
+                let sent = Box::pin(export.send(&till, |done| {
+                    drop(self.state.send_replace(State::Running(done.recorded + done.repeated)))
+                }))
+                .await;
+                let hint =
+                    "Remove the cause, and upload the file again. Rows that are recorded do not count twice.";
+                let sent = sent.map_err(|why| PageError { code: "no_effect", ..invalid(why).hint(hint) })?;
+                Ok(State::Imported { recorded: sent.recorded, repeated: sent.repeated })
+            }
+        }
+    }
+
+    fn status(&self) -> Vec<Block> {
+        let (path, home) = (format!("/actions/{}", self.id), ("back_to_wallet", "/".to_string()));
+        let status = |text, grade| Block::Facts(vec![("status", cells::badge(text, grade))]);
+        match self.state.borrow().clone() {
+            State::InReview => vec![
+                Block::Form(Form::post(path, [], "Sign and send")),
+                Block::Links(vec![("cancel", "/".into())]),
+            ],
+            State::Running(0) => vec![
+                status("waiting for the chain", "warning"),
+                Block::text("This page follows the action. Keep the wallet running."),
+            ],
+            State::Running(rows) => {
+                vec![status("importing", "warning"), Block::Facts(vec![("rows_done", count(rows))])]
+            }
+            State::Final(id) => vec![
+                status("final", "stable"),
+                Block::Links(vec![("show_result", format!("/transactions/{id}")), home]),
+            ],
+            State::Signed(_, next) => vec![
+                status("signed", "stable"),
+                Block::text(next),
+                Block::Links(vec![("decision_file", format!("{path}/decision")), home]),
+            ],
+            State::Imported { recorded, repeated } => {
+                let counts = Block::Facts(vec![
+                    ("recorded_now", count(recorded)),
+                    ("recorded_before", count(repeated)),
+                ]);
+                vec![status("imported", "stable"), counts, Block::Links(vec![home])]
+            }
+            State::Failed(error, None) => {
+                [&[status("failed", "danger")][..], &error.blocks(), &[Block::Links(vec![home])]].concat()
+            }
+            State::Failed(error, Some(id)) => {
+                let error = error.hint("The transaction may still execute. Do not repeat the action while its page shows it as pending.");
+                [
+                    &[status("not known yet", "warning")][..],
+                    &error.blocks(),
+                    &[Block::Links(vec![("follow_transaction", format!("/transactions/{id}"))])],
+                ]
+                .concat()
+            }
+        }
+    }
+}
+
+impl Actions {
+    /// Stores a review, and leads to its page. The oldest action that is not running makes room.
+    pub(super) fn add(&self, Review { summary, facts, plan }: Review) -> Result<Reply> {
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if all.len() >= MAX_ACTIONS {
+            let idle = all.iter().position(|action| !matches!(*action.state.borrow(), State::Running(_)));
+            all.remove(idle.ok_or_else(|| unavailable("busy", "too many actions are running"))?);
+        }
+        let (id, state) = (format!("{:.32}", secret()), watch::Sender::new(State::InReview));
+        let reply = Reply::Redirect(format!("/actions/{id}"));
+        all.push_back(Arc::new(Action {
+            id,
+            summary,
+            facts,
+            created: Instant::now(),
+            plan: Some(plan).into(),
+            state,
+        }));
+        Ok(reply)
+    }
+
+    fn find(&self, id: &str) -> Result<Arc<Action>> {
+        let found = self
+            .0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .iter()
+            .find(|action| action.id == id)
+            .cloned();
+        found.ok_or_else(|| {
+            not_found("the wallet no longer knows this action")
+                .hint("Your history shows whether it took effect.")
+        })
+    }
+
+    pub(super) fn page(&self, id: &str) -> Result<Document> {
+        let action = self.find(id)?;
+        let (is_review, is_running) = {
+            let state = action.state.borrow();
+            (matches!(*state, State::InReview), matches!(*state, State::Running(_)))
+        };
+        let head = [
+            Block::Figures(vec![("summary", cells::words(&action.summary))]),
+            Block::Facts(action.facts.clone()),
+        ];
+        let page = Document::new(if is_review { "Review" } else { "Action" })
+            .section("", head.into_iter().chain(action.status()));
+        Ok(if is_running { page.live() } else { page })
+    }
+
+    pub(super) fn decision(&self, id: &str) -> Result<Reply> {
+        let state = self.find(id)?.state.borrow().clone();
+        let State::Signed(file, _) = state else { return Err(not_found("this action has no decision file")) };
+        Ok(Reply::File(format!("decision-{id:.8}.bin"), file))
+    }
+
+    pub(super) async fn confirm(&self, id: &str, site: &Arc<Site>, key: &KeyFile) -> Result<Reply> {
+        let action = self.find(id)?;
+        let (mut state, plan) =
+            (action.state.subscribe(), action.plan.lock().unwrap_or_else(PoisonError::into_inner).take());
+        if let Some(plan) = plan {
+            let (action, site, key) = (action.clone(), site.clone(), key.clone());
+            action.state.send_replace(State::Running(0));
+            tokio::spawn(async move {
+                let outcome = Box::pin(action.run(plan, &site, key)).await;
+                action.state.send_replace(outcome.unwrap_or_else(|error| State::Failed(error, None)));
+            });
+        }
+        drop(
+            tokio::time::timeout(
+                WAIT,
+                state.wait_for(|state| !matches!(state, State::InReview | State::Running(_))),
+            )
+            .await,
+        );
+        Ok(Reply::Redirect(match *action.state.borrow() {
+            State::Final(id) => format!("/transactions/{id}"),
+            _ => format!("/actions/{id}"),
+        }))
+    }
+}

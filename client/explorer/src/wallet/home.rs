@@ -1,0 +1,64 @@
+//! The wallet's first page, and its response to an explorer's challenge.
+
+use wmall_chain_api::KeyFile;
+use wmall_dashboard::{Block, Document};
+
+use crate::cells::{self, account_path};
+use crate::error::{Result, invalid};
+use crate::http::{Params, Reply};
+use crate::pages::account::{balances, recent};
+use crate::sign_in::sign_challenge;
+use crate::site::Visit;
+
+const RECENT: u32 = 8;
+
+fn forms(names: &[&'static str]) -> Vec<(&'static str, String)> {
+    names.iter().map(|name| (*name, format!("/do/{name}"))).collect()
+}
+
+pub(super) async fn page(visit: &Visit<'_>, key: &KeyFile, has_phrase: bool) -> Result<Document> {
+    let account = key.account();
+    let balances = balances(visit, account, &Params::default()).await?;
+    let actions = forms(&[
+        "send",
+        "convert",
+        "redeem",
+        "withdraw",
+        "request_payment",
+        "pay_request",
+        "link_membership",
+    ]);
+    let history = recent(visit, account, RECENT)
+        .await?
+        .into_iter()
+        .chain([Block::Links(vec![("all_transactions", account_path(&account))])]);
+    let mut more = forms(&["sign_in_to_explorer"]);
+    more.extend(has_phrase.then(|| ("show_seed_phrase", "/keystore/phrase".into())));
+    let address = [
+        Block::text("Others send points to this address."),
+        Block::Code("address", account.address()),
+        Block::Links(more),
+    ];
+    Ok(Document::new("Your points")
+        .live()
+        .section(
+            "",
+            [Block::Figures(vec![("total_value", cells::point(balances.total))]), Block::Links(actions)],
+        )
+        .section("Balances", balances.blocks)
+        .section("Recent transactions", history)
+        .section("Your address", address))
+}
+
+pub(super) fn sign_in(key: &KeyFile, form: &Params) -> Result<Reply> {
+    let signed = sign_challenge(form.text("challenge"), key, &key.account());
+    let (url, response) = signed.ok_or_else(|| {
+        invalid("this is not a challenge").hint("Copy the whole text from the explorer's sign-in page.")
+    })?;
+    let warning = format!(
+        "Paste this response only into the page at {url}. Whoever has it can see your account, but cannot spend from it."
+    );
+    Ok(Document::new("Sign in to explorer")
+        .section("", [Block::text(warning), Block::Code("response", response)])
+        .into())
+}

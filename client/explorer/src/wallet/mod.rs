@@ -1,0 +1,209 @@
+//! The wallet's server: the explorer's pages on loopback, with forms whose actions a local key signs.
+//!
+//! Other web pages and other users of the machine can reach its port, so three checks guard every request:
+//!
+//! - The host name is random, under `.localhost`. This defeats DNS rebinding, and keeps the cookie from servers on
+//!   other loopback ports, with which browsers would otherwise share it.
+//! - The session cookie comes only from a link that works once.
+//! - A form must come from the wallet's own origin.
+
+mod actions;
+mod forms;
+mod home;
+mod keystore;
+mod plans;
+mod request;
+mod wmall;
+
+use std::io;
+use std::net::Ipv4Addr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use axum::http::header;
+use axum::response::Response;
+use axum::serve::Listener;
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use wmall_chain_api::{KeyFile, MemberSecret};
+use wmall_client::{ChainClient, Client};
+use wmall_dashboard::Frame;
+use wmall_runtime::Bounded;
+
+use self::actions::Actions;
+pub use self::keystore::KeySource;
+use self::keystore::Keystore;
+use self::plans::Planner;
+use crate::error::{Result, denied};
+use crate::http::{self, CONNECTIONS, Handler, Reply, Request};
+use crate::pages;
+use crate::sign_in::{is_same, secret};
+use crate::site::{Site, Visit};
+
+const COOKIE: &str = "wmall-wallet";
+const REOPEN: &str = "Run wmall wallet open again, and follow the link that it prints.";
+
+/// The settings of a [`Wallet`].
+pub struct WalletOptions {
+    /// The loopback port to listen on, or 0 for any.
+    pub port: u16,
+    /// Where the key is.
+    pub key: KeySource,
+    /// The secret that hashes a merchant's member numbers, if the key is not that merchant's own.
+    pub member_secret: Option<MemberSecret>,
+}
+
+/// A wallet that has its socket.
+pub struct Wallet {
+    server: Arc<Server>,
+    listener: Bounded,
+}
+
+struct Server {
+    site: Arc<Site>,
+    /// The host name with the port.
+    host: String,
+    link_key: String,
+    is_link_used: AtomicBool,
+    session: String,
+    keystore: Keystore,
+    member_secret: Option<MemberSecret>,
+    actions: Actions,
+}
+
+impl Wallet {
+    /// Binds a loopback port. With `store`, a block's page shows its place in the archive.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the port is in use.
+    pub async fn bind(chain: ChainClient, store: Option<Client>, options: WalletOptions) -> io::Result<Self> {
+        let listener = Bounded::bind((Ipv4Addr::LOCALHOST, options.port).into(), None, CONNECTIONS).await?;
+        let server = Server {
+            site: Arc::new(Site::new(chain, store)),
+            host: format!("wallet-{:.20}.localhost:{}", secret(), listener.local_addr()?.address.port()),
+            link_key: secret(),
+            is_link_used: AtomicBool::new(false),
+            session: secret(),
+            keystore: Keystore::new(options.key),
+            member_secret: options.member_secret,
+            actions: Actions::default(),
+        };
+        Ok(Self { server: Arc::new(server), listener })
+    }
+
+    /// Returns the link that opens the wallet once.
+    pub fn link(&self) -> String {
+        format!("http://{}/open?key={}", self.server.host, self.server.link_key)
+    }
+
+    /// Serves until the future is dropped.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the server stops.
+    pub async fn run(self) -> io::Result<()> {
+        tokio::select! {
+            served = http::serve(self.listener, self.server.clone()) => served,
+            never = self.server.site.watch() => match never {},
+        }
+    }
+}
+
+impl Server {
+    /// Checks a request. Returns the reply if the request is for the link.
+    fn guard(&self, request: &Request) -> Result<Option<Reply>> {
+        if !is_same(request.header(header::HOST), &self.host) {
+            return Err(denied("this is not the wallet's address", REOPEN));
+        }
+        let (has_session, home) =
+            (is_same(request.cookie(COOKIE), &self.session), Reply::Redirect("/".into()));
+        if request.path == "/open" && !has_session {
+            if !is_same(request.query.text("key"), &self.link_key)
+                || self.is_link_used.swap(true, Ordering::Relaxed)
+            {
+                return Err(denied("this link is invalid, or has been used", REOPEN));
+            }
+            return Ok(Some(Reply::WithCookie(
+                format!("{COOKIE}={}; Path=/; HttpOnly; SameSite=Lax", self.session),
+                home.into(),
+            )));
+        }
+        if !has_session {
+            return Err(denied("this browser has not opened the wallet", REOPEN));
+        }
+        if request.is_post && request.header(header::ORIGIN).strip_prefix("http://") != Some(&self.host) {
+            return Err(denied("the form was sent from another site", "Nothing was signed."));
+        }
+        Ok((request.path == "/open").then_some(home))
+    }
+
+    async fn route(&self, request: &Request, visit: &Visit<'_>, key: &KeyFile) -> Result<Reply> {
+        let (planner, query) =
+            (Planner { visit, key, member_secret: self.member_secret.as_ref() }, &request.query);
+        match (request.is_post, &request.segments()[..]) {
+            (false, []) => {
+                home::page(visit, key, self.keystore.is_encrypted()).boxed().await.map(Reply::Page)
+            }
+            (false, ["do", name]) => forms::page(visit, name, query, None).boxed().await.map(Reply::Page),
+            (true, ["do", name]) => {
+                let (form, file) = request.upload().await?;
+                let reply = match *name {
+                    "request_payment" => request::create(visit, key, &form),
+                    "pay_request" => request::read(visit, form.text("request")),
+                    "sign_in_to_explorer" => home::sign_in(key, &form),
+                    _ => planner
+                        .review(name, &form, file)
+                        .boxed()
+                        .await
+                        .and_then(|review| self.actions.add(review)),
+                };
+                // The form comes back with its values, so that a mistake loses no typing.
+                match reply {
+                    Err(error) => forms::page(visit, name, &form, Some(error)).boxed().await.map(Reply::Page),
+                    reply => reply,
+                }
+            }
+            (false, ["request"]) => request::page(visit, query).map(Reply::Page),
+            (false, ["actions", id]) => self.actions.page(id).map(Reply::Page),
+            (false, ["actions", id, "decision"]) => self.actions.decision(id),
+            (true, ["actions", id]) => self.actions.confirm(id, &self.site, key).boxed().await,
+            (_, path) => pages::route(visit, path, query).boxed().await,
+        }
+    }
+
+    async fn respond(&self, request: &Request) -> Response {
+        let brand = "Wmall Wallet";
+        let bare = Frame { brand, footer: "Your key stays on this machine.".into(), ..Frame::default() };
+        if let Some(reply) = self.guard(request).transpose() {
+            return request.respond(reply, bare);
+        }
+        let key = match self.keystore.key() {
+            Some(key) if request.segments().first() != Some(&"keystore") => key,
+            _ => return request.respond(self.keystore.respond(request).boxed().await, bare),
+        };
+        match self.site.visit(Some(key.account()), false).boxed().await {
+            Ok(visit) => {
+                let visit = Visit { can_sign: true, ..visit };
+                let leave = self.keystore.is_encrypted().then_some(("Lock", "/keystore/lock"));
+                request.respond(
+                    self.route(request, &visit, &key).boxed().await,
+                    Frame { brand, leave, ..visit.frame() },
+                )
+            }
+            // The outcome of an action matters most while no validator responds.
+            Err(error) => match request.segments()[..] {
+                ["actions", id] if !request.is_post => {
+                    request.respond(self.actions.page(id).map(Reply::Page), bare)
+                }
+                _ => request.respond(Err(error), bare),
+            },
+        }
+    }
+}
+
+impl Handler for Server {
+    fn handle<'a>(self: &'a Arc<Self>, request: &'a Request) -> BoxFuture<'a, Response> {
+        self.respond(request).boxed()
+    }
+}

@@ -1,0 +1,111 @@
+/** The client: the reads of `Reader`, and the calls that send transactions. */
+
+import { WmallError } from "./errors.js";
+import { RESULT_CODES, type Action, type MarketSide } from "./generated.js";
+import type { Key, MemberSecret } from "./keys.js";
+import { Network } from "./network.js";
+import { Reader, type AssetName } from "./reader.js";
+import { encodeAction, type Executed } from "./receipts.js";
+import { execute } from "./sending.js";
+
+export interface ClientOptions {
+  /** The access token for validators on other machines. */
+  token?: string;
+  /** Maximum time to wait for a transaction. The default is a minute. */
+  timeoutMs?: number;
+}
+
+/** The sale's id, and who gets its points. A till needs the merchant's `secret` for member numbers. */
+export type Award = { reference: string } & (
+  | { account: string; member?: undefined }
+  | { member: string; secret?: MemberSecret; account?: undefined }
+);
+
+/** A client of one chain. It holds no connection. Quantities are whole numbers of an asset's smallest unit. */
+export class Client extends Reader {
+  private readonly timeoutMs: number;
+
+  /** `validators` are RPC addresses. `chainId` is the hash of the genesis, and all that the client trusts. */
+  constructor(validators: string[], chainId: string, { token, timeoutMs = 60_000 }: ClientOptions = {}) {
+    super(new Network(validators, chainId, token));
+    this.timeoutMs = timeoutMs;
+  }
+
+  /**
+   * Executes any module's action at most once, and returns its proven receipt. A sponsor pays the fee.
+   *
+   * @throws WmallError if the action fails. If the error has `inDoubtUntilMs`, the action may still execute.
+   */
+  async execute(key: Key, action: Action, { sponsor }: { sponsor?: Key } = {}): Promise<Executed> {
+    const keys = sponsor && sponsor.address !== key.address ? [key, sponsor] : [key];
+    const outcome = await execute(this.network, keys, encodeAction(action), this.timeoutMs);
+    const { id, result } = outcome;
+    if (result === 0) return outcome;
+    const [code, reason] = RESULT_CODES[result] ?? ["no_effect", `result code ${result}`];
+    throw Object.assign(new WmallError(code, reason), { transaction: id, result });
+  }
+
+  /** Transfers units. With a reference, repeating the call pays only once. */
+  async transfer(
+    key: Key,
+    to: string,
+    asset: AssetName,
+    units: bigint,
+    { memo = "", reference = "" }: { memo?: string; reference?: string } = {},
+  ): Promise<Executed> {
+    const transfer = { asset: await this.assetId(asset), to, units, note: { memo, reference } };
+    return this.execute(key, { payments: { transfer } });
+  }
+
+  /** Awards points for a sale, once, to an account or a member number. `key` belongs to the merchant or its till. */
+  async award(key: Key, points: AssetName, units: bigint, to: Award): Promise<Executed> {
+    if ((to.account === undefined) === (to.member === undefined)) {
+      throw new WmallError("usage", "pass either `account` or `member`");
+    }
+    const customer =
+      to.member === undefined
+        ? { account: to.account }
+        : { member: await this.member(points, to.member, to.secret ?? key.memberSecret()) };
+    const entries = [{ reference: to.reference, change: { award: { customer, units } } }];
+    return this.execute(key, { points: { record: { merchant: await this.merchant(points), entries } } });
+  }
+
+  /** Converts units of one merchant's points to `atLeast` units of another's, or fails with `slippage`. */
+  async convert(
+    key: Key,
+    sell: AssetName,
+    buy: AssetName,
+    units: bigint,
+    { atLeast, reference = "" }: { atLeast: bigint; reference?: string },
+  ): Promise<Executed> {
+    const [from, to] = [await this.merchant(sell), await this.merchant(buy)];
+    return this.execute(key, { exchange: { convert: { from, to, units, limit: atLeast, reference } } });
+  }
+
+  /** Pays the dividends that the key's WMALL has earned. */
+  async claimDividends(key: Key): Promise<Executed> {
+    return this.execute(key, { equity: "claim" });
+  }
+
+  /** Places a limit order. `price` is in 0.00000001 POINT for one whole WMALL or point. */
+  async placeOrder(
+    key: Key,
+    side: MarketSide,
+    asset: AssetName,
+    units: bigint,
+    { price, validForMs = 86_400_000n, reference = "" }: { price: bigint; validForMs?: bigint; reference?: string },
+  ): Promise<Executed> {
+    const terms = { asset: await this.assetId(asset), side, units, price, commission: null };
+    return this.execute(key, { market: { place: { terms, valid_for_ms: validForMs, reference } } });
+  }
+
+  /** Cancels what is left of an order. The query `orders` of `market` lists an account's orders. */
+  async cancelOrder(key: Key, order: bigint): Promise<Executed> {
+    return this.execute(key, { market: { cancel: { order } } });
+  }
+
+  /** Votes on a proposal, in place of an earlier vote. */
+  async vote(key: Key, proposal: bigint, { approves }: { approves: boolean }): Promise<Executed> {
+    return this.execute(key, { gov: { vote: { proposal, approves } } });
+  }
+}

@@ -1,0 +1,936 @@
+/** Generated from the Rust types by `make codecs`. Do not edit. */
+
+export type Body = { module: number; payload: Uint8Array };
+export type Unsigned = { version: number; chain: Uint8Array; sender: string; lane: number; nonce: bigint; valid_until_ms: bigint; max_fee: bigint; fee_payer: string | null; signatures: number; body: Body };
+export type Signed = { key: Uint8Array; signature: Uint8Array };
+export type Transaction = { unsigned: Unsigned; signatures: Array<Signed> };
+export type Event = { module: number; topic: string; data: Uint8Array };
+export type Receipt = { id: string; code: number; fee: bigint; events: Array<Event> };
+export type Header = { sequence: bigint; epoch: bigint; time: bigint; parent: Uint8Array; proposal: Uint8Array; count: number; transactions: Uint8Array; receipts: Uint8Array; writes: Uint8Array };
+export type FeeRule = { asset: number; base: bigint; per_byte: bigint; per_leaf: bigint };
+export type Parameters = { checkpoint_interval: bigint; archive_bound: bigint; max_batches: number; max_batch_bytes: number; fees: FeeRule };
+export type Checkpoint = { sequence: bigint; epoch: bigint; time: bigint; block: Uint8Array; history: Uint8Array; state: Uint8Array; leaves: bigint; validators: Array<Uint8Array>; next: [bigint, Array<Uint8Array>] | null; parameters: Parameters };
+export type VoteKind =
+  | "prepare"
+  | "commit"
+  | "checkpoint";
+export type Vote = { epoch: bigint; kind: VoteKind; view: bigint; sequence: bigint; digest: Uint8Array };
+export type Certificate = { vote: Vote; signers: Uint8Array; signatures: Array<Uint8Array> };
+export type CertifiedCheckpoint = { checkpoint: Checkpoint; certificate: Certificate };
+export type FinalReceipt = { receipt: Receipt; index: number; in_block: Array<Uint8Array>; header: Header; in_history: Array<Uint8Array>; checkpoint: CertifiedCheckpoint };
+export type KeyProof = { beside: Array<Uint8Array>; leaf: [Uint8Array, Uint8Array] | null };
+export type AccountProof = { beside: Array<Uint8Array>; leaves: Array<[Uint8Array, Uint8Array]> };
+export type Account = { id: string; keys: Array<Uint8Array>; threshold: number; nonces: Array<bigint> };
+export type Holding = { asset: number; balance: bigint; entries: bigint; head: Uint8Array };
+export type Asset = { name: string; decimals: number; issuer: string; supply: bigint };
+export type FirstValidator = { key: Uint8Array; address: string };
+export type HoldState =
+  | "placed"
+  | "captured"
+  | "voided"
+  | "expired";
+export type HoldTerms = { payer: string; payee: string; asset: number; units: bigint; until_ms: bigint };
+export type LedgerEvent =
+  | { transfer: { asset: number; from: string; to: string; units: bigint } }
+  | { issue: { asset: number; to: string; units: bigint } }
+  | { burn: { asset: number; from: string; units: bigint } }
+  | { fee: { asset: number; from: string; units: bigint } }
+  | { hold: { hold: bigint; state: HoldState; terms: HoldTerms } }
+  | { scheduled: { by: string; module: number; at_ms: bigint; height: bigint; index: number } };
+export type Stream = { module: number; asset: number; idle: Array<Uint8Array>; earning: bigint; index: bigint; pending: bigint; from_ms: bigint; until_ms: bigint };
+export type Share = { deposited: bigint; index: bigint; accrued: bigint };
+export type AssetTerms = { symbol: string; cap: bigint | null; freezable: boolean };
+export type Hold = { module: number; terms: HoldTerms; expiry: bigint };
+export type AssetsAct =
+  | { transfer: { asset: number; outputs: Array<[string, bigint]> } }
+  | { create: { name: string; decimals: number } }
+  | { issue: { asset: number; to: string; units: bigint } }
+  | { burn: { asset: number; units: bigint } }
+  | { schedule: { asset: number; to: string; units: bigint; at_ms: bigint } };
+export type AssetsAssetCreated = { asset: number };
+export type CouncilReady = { key: Uint8Array; epoch: bigint; address: string; signature: Uint8Array };
+export type CouncilSupport = { key: Uint8Array; newest: number; signature: Uint8Array };
+export type CouncilAct =
+  | { membership: { keys: Array<Uint8Array>; joining: Array<CouncilReady> } }
+  | { parameters: Parameters }
+  | { upgrade: { protocol: number; support: Array<CouncilSupport> } }
+  | { module_parameters: Array<[string, bigint]> }
+  | { permit: { account: string; permitted: boolean } }
+  | { spend_fees: { asset: number; to: string; units: bigint } };
+export type DutiesAct =
+  | { address: string }
+  | { rejoin: { nonce: bigint } }
+  | { evidence: Uint8Array };
+export type DutiesEquivocation = { epoch: bigint; validator: number };
+export type EquityIncome = { dividends: bigint; buyback: bigint; treasury: bigint; claimed: bigint };
+export type EquityAllocation =
+  | "financing"
+  | "community"
+  | "research"
+  | "business"
+  | "foundation"
+  | "marketing"
+  | "team"
+  | "validators";
+export type EquityGrant = { allocation: EquityAllocation; beneficiary: string; released: bigint };
+export type EquityBeneficiaries = { financing: string; community: string; research: string; business: string; marketing: string; team: string };
+export type EquityCommittee = { keys: Array<Uint8Array>; threshold: number };
+export type EquityAct =
+  | { create: { symbol: string; beneficiaries: EquityBeneficiaries; committee: EquityCommittee } }
+  | "list"
+  | "claim"
+  | { spend: { asset: number; to: string; units: bigint } }
+  | { set_committee: EquityCommittee };
+export type ExchangeFeeMode =
+  | "settled"
+  | "spread";
+export type ExchangeAct =
+  | { set_rate: { merchant: string; price: bigint; valid_for_ms: bigint } }
+  | { set_mode: { merchant: string; mode: ExchangeFeeMode } }
+  | { sell: { merchant: string; units: bigint; limit: bigint; reference: string } }
+  | { buy: { merchant: string; units: bigint; limit: bigint; reference: string } }
+  | { convert: { from: string; to: string; units: bigint; limit: bigint; reference: string } };
+export type ExchangePosted = { price: bigint; from_ms: bigint; until_ms: bigint };
+export type ExchangeEvent =
+  | { rate: { asset: number; mode: ExchangeFeeMode; current: ExchangePosted; next: ExchangePosted | null } }
+  | { sold: { asset: number; units: bigint; point: bigint } }
+  | { bought: { asset: number; units: bigint; point: bigint } };
+export type ExchangeRate = { mode: ExchangeFeeMode; current: ExchangePosted; next: ExchangePosted | null; recent: Array<ExchangePosted> };
+export type GovCandidate = { member: string; key: Uint8Array; address: string; stake: bigint; is_retiring: boolean };
+export type GovNodeOwner = { member: string; stake: bigint };
+export type GovElection = { number: number; from_ms: bigint; until_ms: bigint; next_ms: bigint; votes: Array<[string, bigint]> };
+export type GovLock = { locked: bigint; unlocking: bigint; unlock_ms: bigint; group: string };
+export type GovVoter = { locked: bigint; weight: bigint; regrouped_ms: bigint };
+export type GovNode = { key: Uint8Array; address: string; signature: Uint8Array };
+export type WmallElectorate =
+  | "seats"
+  | "weight";
+export type GovMeasure = { module: number; payload: Uint8Array };
+export type GovMotion = { title: string; text: string; electorate: WmallElectorate; measures: Array<GovMeasure> };
+export type GovAct =
+  | "hand_over"
+  | { lock: { units: bigint } }
+  | { set_group: { member: string; group: string } }
+  | { stand: GovNode }
+  | "retire"
+  | { follow: GovNode }
+  | { elect: { candidates: Array<string> } }
+  | { propose: GovMotion }
+  | { vote: { proposal: bigint; approves: boolean } }
+  | { answer: { roll_call: bigint; connected: Array<Uint8Array> } };
+export type GovEvent =
+  | { proposed: { proposal: bigint } };
+export type GovStage =
+  | "voting"
+  | "rejected"
+  | "passed"
+  | "executed"
+  | "failed";
+export type GovSeatVote = { key: Uint8Array; approves: boolean };
+export type GovProposal = { id: bigint; proposer: string; motion: GovMotion; deposit: bigint; stage: GovStage; from_ms: bigint; until_ms: bigint; due_ms: bigint; yes: bigint; no: bigint; needed: bigint; seats: Array<GovSeatVote> };
+export type GovRollCall = { number: bigint; answered: Array<Uint8Array>; seen: Array<[Uint8Array, number]> };
+export type GovPresence = { key: Uint8Array; misses: number };
+export type IssuersAct =
+  | { create: { name: string; decimals: number; terms: AssetTerms } }
+  | { set_symbol: { asset: number; symbol: string } }
+  | { set_issuer: { asset: number; issuer: string } }
+  | { freeze: { asset: number; account: string; frozen: boolean } };
+export type IssuersEvent =
+  | { defined: { asset: number; symbol: string } }
+  | { issuer_changed: { asset: number; issuer: string } }
+  | { frozen: { asset: number; account: string; frozen: boolean } };
+export type KeysSetKeys = { keys: Array<Uint8Array>; threshold: number };
+export type MarketPair = { decimals: number; bids: number; asks: number; auction_ms: bigint | null; auctions: bigint };
+export type MarketSide =
+  | "buy"
+  | "sell";
+export type MarketCommission = { broker: string; bps: number };
+export type MarketTerms = { asset: number; side: MarketSide; units: bigint; price: bigint; commission: MarketCommission | null };
+export type MarketOrder = { id: bigint; owner: string; terms: MarketTerms; until_ms: bigint; firm_ms: bigint; height: bigint; transaction: string };
+export type MarketQuantity = { asset: number; units: bigint };
+export type MarketOffer = { subscription_limit: bigint; redemption_limit: bigint; floor: bigint; ceiling: bigint };
+export type MarketAct =
+  | { place: { terms: MarketTerms; valid_for_ms: bigint; reference: string } }
+  | { cancel: { order: bigint } }
+  | { swap: { with: string; give: MarketQuantity; take: MarketQuantity; reference: string } }
+  | { trade_with_treasury: { side: MarketSide; units: bigint; limit: bigint; reference: string } }
+  | { set_offer: MarketOffer };
+export type MarketAuction = { time_ms: bigint; price: bigint; units: bigint };
+export type MembersRole =
+  | "merchant"
+  | "gateway"
+  | "market_maker"
+  | "broker"
+  | "arbiter"
+  | "holder"
+  | "community";
+export type MembersStatus =
+  | "active"
+  | "suspended"
+  | "revoked";
+export type MembersMember = { account: string; id: number; name: string; roles: Array<MembersRole>; status: MembersStatus; deposit: bigint };
+export type MembersRight =
+  | "till"
+  | "finance";
+export type MembersAct =
+  | { admit: { account: string; name: string; roles: Array<MembersRole>; deposit: bigint } }
+  | { set_status: { account: string; status: MembersStatus } }
+  | { delegate: { account: string; right: MembersRight; daily_limit: bigint } }
+  | { dismiss: { account: string } };
+export type MembersEvent =
+  | { member: MembersMember }
+  | { staff: { merchant: string; account: string; right: MembersRight | null } };
+export type PaymentsReferenced = { content: Uint8Array; transaction: string; height: bigint; hold: bigint | null };
+export type PaymentsNote = { memo: string; reference: string };
+export type PaymentsAct =
+  | { transfer: { asset: number; to: string; units: bigint; note: PaymentsNote } }
+  | { issue: { asset: number; to: string; units: bigint; note: PaymentsNote } }
+  | { hold: { asset: number; to: string; units: bigint; duration_ms: bigint; note: PaymentsNote } }
+  | { capture: { hold: bigint; units: bigint } }
+  | { void: { hold: bigint } };
+export type PaymentsEvent =
+  | { repeated: PaymentsReferenced };
+export type PointsCustomer =
+  | { account: string }
+  | { member: Uint8Array };
+export type PointsChange =
+  | { award: { customer: PointsCustomer; units: bigint } }
+  | { reverse: { sale: string; units: bigint | null } }
+  | { deduct: { member: Uint8Array; units: bigint } }
+  | { redeem: { member: Uint8Array; units: bigint } };
+export type PointsEntry = { reference: string; change: PointsChange };
+export type PointsAct =
+  | { create: { symbol: string; name: string; decimals: number; fingerprint: Uint8Array } }
+  | { record: { merchant: string; entries: Array<PointsEntry> } }
+  | { redeem: { merchant: string; units: bigint; reference: string } }
+  | { offer_link: { merchant: string; member: Uint8Array; account: string } }
+  | { accept_link: { merchant: string } }
+  | { return: { merchant: string; units: bigint; reference: string } };
+export type PointsEvent =
+  | { created: { merchant: string; asset: number } }
+  | { recorded: { asset: number; customer: PointsCustomer; units: bigint; debt: bigint } }
+  | { repeated: { transaction: string; height: bigint } }
+  | { linked: { asset: number; member: Uint8Array; account: string } };
+export type PointsProgram = { merchant: string; asset: number; decimals: number; fingerprint: Uint8Array; held: bigint; debt: bigint };
+export type PointsCard = { balance: bigint; debt: bigint; account: string | null; forwarded: bigint; offered: string | null };
+export type PointsRecorded = { content: Uint8Array; transaction: string; height: bigint; customer: PointsCustomer; reversible: bigint | null };
+export type RecordsRecord = { topic: string; data: Uint8Array };
+export type RecordsRecorded = { transaction: string };
+export type ReserveListing = { merchant: string; asset: number; ceiling: bigint; haircut_bps: number; points: bigint; minted: bigint };
+export type ReserveAct =
+  | { open: { symbol: string } }
+  | { list: { merchant: string; ceiling: bigint; haircut_bps: number } }
+  | { attest: { to: string; units: bigint; reference: string } }
+  | { withdraw: { gateway: string; units: bigint; reference: string } }
+  | { pay: { withdrawal: bigint } }
+  | { decline: { withdrawal: bigint } }
+  | { mint: { merchant: string; units: bigint; limit: bigint; reference: string } }
+  | { redeem: { merchant: string; units: bigint; limit: bigint; reference: string } };
+export type ReserveGateway = { account: string; id: number; attested: bigint; pending: bigint; day: bigint; today: bigint };
+export type RewardsBudget = { trade: bigint; storage: bigint };
+export type RewardsAttestors = { accounts: Array<string>; threshold: number };
+export type RewardsRegistration = { disk: Uint8Array; account: string; signed_ms: bigint; signature: Uint8Array };
+export type RewardsNodeFigures = { node: string; disk: Uint8Array; unprotected_bytes: bigint; single_bytes: bigint; double_bytes: bigint; passed: number; failed: number; availability_bps: number };
+export type RewardsAct =
+  | { set_budget: RewardsBudget }
+  | { set_attestors: RewardsAttestors }
+  | { join: { community: string | null } }
+  | { register: Array<RewardsRegistration> }
+  | { report: { period: number; nodes: Array<RewardsNodeFigures> } }
+  | "claim";
+export type RewardsPeriod = { number: number; from_ms: bigint; until_ms: bigint; fees: bigint; trade_reward: bigint; storage_reward: bigint; is_unattested: boolean };
+export type RewardsEarnings = { claimable: bigint; fees: bigint; period: number; community: string | null };
+export type RewardsNodeReward = { figures: RewardsNodeFigures; account: string | null; reward: bigint };
+export type SettlementAct =
+  | { deposit: { merchant: string; units: bigint; reference: string } }
+  | { withdraw: { merchant: string; units: bigint; reference: string } }
+  | { dispute: { merchant: string; period: number; reason: string } }
+  | { rule: { merchant: string; period: number; refund: bigint; reason: string } };
+export type SettlementEvent =
+  | { closed: { merchant: string; period: number; hash: Uint8Array; required: bigint; cover_by_ms: bigint | null } }
+  | { disputed: { merchant: string; period: number } }
+  | { paid: { merchant: string; period: number; payout: bigint; refund: bigint } };
+export type SettlementLineKind =
+  | "points_sold"
+  | "points_bought"
+  | "fee"
+  | "deposit"
+  | "withdrawal"
+  | "payout"
+  | "refund";
+export type SettlementLine = { kind: SettlementLineKind; count: bigint; units: bigint };
+export type SettlementPeriod = { merchant: string; name: string; number: number; from_ms: bigint; until_ms: bigint; opening: bigint; closing: bigint; lines: Array<SettlementLine>; previous: Uint8Array };
+export type SettlementDeposit = { required: bigint; cover_by_ms: bigint | null; withheld: bigint; volumes: Array<bigint>; fee_remainder: bigint; open: SettlementPeriod };
+export type SettlementRuling = { arbiter: string; refund: bigint; reason: string };
+export type SettlementStatement = { period: SettlementPeriod; hash: Uint8Array; pay_at_ms: bigint; dispute: string | null; ruling: SettlementRuling | null; paid: bigint | null };
+export type Action =
+  | { assets: AssetsAct }
+  | { records: RecordsRecord }
+  | { keys: KeysSetKeys }
+  | { council: CouncilAct }
+  | { duties: DutiesAct }
+  | { issuers: IssuersAct }
+  | { payments: PaymentsAct }
+  | { members: MembersAct }
+  | { points: PointsAct }
+  | { reserve: ReserveAct }
+  | { exchange: ExchangeAct }
+  | { settlement: SettlementAct }
+  | { equity: EquityAct }
+  | { rewards: RewardsAct }
+  | { market: MarketAct }
+  | { gov: GovAct };
+export type DecodedEvent =
+  | { ledger: LedgerEvent }
+  | { assets: AssetsAssetCreated }
+  | { records: RecordsRecorded }
+  | { duties: DutiesEquivocation }
+  | { issuers: IssuersEvent }
+  | { payments: PaymentsEvent }
+  | { members: MembersEvent }
+  | { points: PointsEvent }
+  | { exchange: ExchangeEvent }
+  | { settlement: SettlementEvent }
+  | { gov: GovEvent };
+
+export interface Types {
+  Body: Body;
+  Unsigned: Unsigned;
+  Signed: Signed;
+  Transaction: Transaction;
+  Event: Event;
+  Receipt: Receipt;
+  Header: Header;
+  FeeRule: FeeRule;
+  Parameters: Parameters;
+  Checkpoint: Checkpoint;
+  VoteKind: VoteKind;
+  Vote: Vote;
+  Certificate: Certificate;
+  CertifiedCheckpoint: CertifiedCheckpoint;
+  FinalReceipt: FinalReceipt;
+  KeyProof: KeyProof;
+  AccountProof: AccountProof;
+  Account: Account;
+  Holding: Holding;
+  Asset: Asset;
+  FirstValidator: FirstValidator;
+  HoldState: HoldState;
+  HoldTerms: HoldTerms;
+  LedgerEvent: LedgerEvent;
+  Stream: Stream;
+  Share: Share;
+  AssetTerms: AssetTerms;
+  Hold: Hold;
+  AssetsAct: AssetsAct;
+  AssetsAssetCreated: AssetsAssetCreated;
+  CouncilReady: CouncilReady;
+  CouncilSupport: CouncilSupport;
+  CouncilAct: CouncilAct;
+  DutiesAct: DutiesAct;
+  DutiesEquivocation: DutiesEquivocation;
+  EquityIncome: EquityIncome;
+  EquityAllocation: EquityAllocation;
+  EquityGrant: EquityGrant;
+  EquityBeneficiaries: EquityBeneficiaries;
+  EquityCommittee: EquityCommittee;
+  EquityAct: EquityAct;
+  ExchangeFeeMode: ExchangeFeeMode;
+  ExchangeAct: ExchangeAct;
+  ExchangePosted: ExchangePosted;
+  ExchangeEvent: ExchangeEvent;
+  ExchangeRate: ExchangeRate;
+  GovCandidate: GovCandidate;
+  GovNodeOwner: GovNodeOwner;
+  GovElection: GovElection;
+  GovLock: GovLock;
+  GovVoter: GovVoter;
+  GovNode: GovNode;
+  WmallElectorate: WmallElectorate;
+  GovMeasure: GovMeasure;
+  GovMotion: GovMotion;
+  GovAct: GovAct;
+  GovEvent: GovEvent;
+  GovStage: GovStage;
+  GovSeatVote: GovSeatVote;
+  GovProposal: GovProposal;
+  GovRollCall: GovRollCall;
+  GovPresence: GovPresence;
+  IssuersAct: IssuersAct;
+  IssuersEvent: IssuersEvent;
+  KeysSetKeys: KeysSetKeys;
+  MarketPair: MarketPair;
+  MarketSide: MarketSide;
+  MarketCommission: MarketCommission;
+  MarketTerms: MarketTerms;
+  MarketOrder: MarketOrder;
+  MarketQuantity: MarketQuantity;
+  MarketOffer: MarketOffer;
+  MarketAct: MarketAct;
+  MarketAuction: MarketAuction;
+  MembersRole: MembersRole;
+  MembersStatus: MembersStatus;
+  MembersMember: MembersMember;
+  MembersRight: MembersRight;
+  MembersAct: MembersAct;
+  MembersEvent: MembersEvent;
+  PaymentsReferenced: PaymentsReferenced;
+  PaymentsNote: PaymentsNote;
+  PaymentsAct: PaymentsAct;
+  PaymentsEvent: PaymentsEvent;
+  PointsCustomer: PointsCustomer;
+  PointsChange: PointsChange;
+  PointsEntry: PointsEntry;
+  PointsAct: PointsAct;
+  PointsEvent: PointsEvent;
+  PointsProgram: PointsProgram;
+  PointsCard: PointsCard;
+  PointsRecorded: PointsRecorded;
+  RecordsRecord: RecordsRecord;
+  RecordsRecorded: RecordsRecorded;
+  ReserveListing: ReserveListing;
+  ReserveAct: ReserveAct;
+  ReserveGateway: ReserveGateway;
+  RewardsBudget: RewardsBudget;
+  RewardsAttestors: RewardsAttestors;
+  RewardsRegistration: RewardsRegistration;
+  RewardsNodeFigures: RewardsNodeFigures;
+  RewardsAct: RewardsAct;
+  RewardsPeriod: RewardsPeriod;
+  RewardsEarnings: RewardsEarnings;
+  RewardsNodeReward: RewardsNodeReward;
+  SettlementAct: SettlementAct;
+  SettlementEvent: SettlementEvent;
+  SettlementLineKind: SettlementLineKind;
+  SettlementLine: SettlementLine;
+  SettlementPeriod: SettlementPeriod;
+  SettlementDeposit: SettlementDeposit;
+  SettlementRuling: SettlementRuling;
+  SettlementStatement: SettlementStatement;
+}
+
+/** The key and the value of each table. */
+export interface Tables {
+  "ledger.stream": [null, Stream];
+  "ledger.shares": [Uint8Array, Share];
+  "ledger.asset-terms": [number, AssetTerms];
+  "ledger.symbols": [string, number];
+  "ledger.frozen": [[number, Uint8Array], null];
+  "ledger.holds": [bigint, Hold];
+  "ledger.permits": [string, null];
+  "equity.income": [null, EquityIncome];
+  "equity.grants": [null, Array<EquityGrant>];
+  "exchange.rates": [string, ExchangeRate];
+  "gov.candidates": [null, Array<GovCandidate>];
+  "gov.nodes": [Uint8Array, GovNodeOwner];
+  "gov.offenders": [Uint8Array, null];
+  "gov.election": [null, GovElection];
+  "gov.ranking": [null, Array<string>];
+  "gov.locks": [string, GovLock];
+  "gov.voters": [string, GovVoter];
+  "gov.proposals": [bigint, GovProposal];
+  "gov.roll-call": [null, GovRollCall];
+  "gov.presence": [null, Array<GovPresence>];
+  "market.pairs": [number, MarketPair];
+  "market.orders": [bigint, MarketOrder];
+  "market.auctions": [bigint, MarketAuction];
+  "market.offer": [null, MarketOffer];
+  "members.members": [string, MembersMember];
+  "payments.references": [[string, string], PaymentsReferenced];
+  "reserve.point": [null, number];
+  "points.programs": [string, PointsProgram];
+  "points.merchants": [bigint, string];
+  "points.cards": [bigint, PointsCard];
+  "points.entries": [[string, string], PointsRecorded];
+  "reserve.basket": [bigint, ReserveListing];
+  "reserve.gateways": [bigint, ReserveGateway];
+  "rewards.budget": [null, RewardsBudget];
+  "rewards.open-period": [null, RewardsPeriod];
+  "rewards.periods": [bigint, RewardsPeriod];
+  "rewards.earnings": [string, RewardsEarnings];
+  "rewards.attestors": [null, RewardsAttestors];
+  "rewards.payouts": [Uint8Array, [string, bigint]];
+  "rewards.node-rewards": [bigint, Array<RewardsNodeReward>];
+  "settlement.deposits": [bigint, SettlementDeposit];
+  "settlement.statements": [bigint, SettlementStatement];
+  "equity.wmall": [null, number];
+  "equity.listed": [null, bigint];
+  "gov.handed-over": [null, bigint];
+}
+
+/** The name of a primitive or of a type above, or a constructor. */
+export type Layout =
+  | string
+  | ["fixed", number]
+  | ["array", Layout, number]
+  | ["list" | "option", Layout]
+  | ["tuple", Layout[]]
+  | ["struct" | "enum", { [name: string]: Layout }];
+
+export const LAYOUTS: Record<string, Layout> = {
+    "Body": ["struct", {"module": "u16", "payload": "bytes"}],
+    "Unsigned": ["struct", {"version": "u8", "chain": ["fixed", 32], "sender": "account", "lane": "u8", "nonce": "u64", "valid_until_ms": "u64", "max_fee": "u64", "fee_payer": ["option", "account"], "signatures": "u8", "body": "Body"}],
+    "Signed": ["struct", {"key": ["fixed", 32], "signature": ["fixed", 64]}],
+    "Transaction": ["struct", {"unsigned": "Unsigned", "signatures": ["list", "Signed"]}],
+    "Event": ["struct", {"module": "u16", "topic": "string", "data": "bytes"}],
+    "Receipt": ["struct", {"id": "id", "code": "u16", "fee": "u64", "events": ["list", "Event"]}],
+    "Header": ["struct", {"sequence": "u64", "epoch": "u64", "time": "u64", "parent": ["fixed", 32], "proposal": ["fixed", 32], "count": "u32", "transactions": ["fixed", 32], "receipts": ["fixed", 32], "writes": ["fixed", 32]}],
+    "FeeRule": ["struct", {"asset": "u32", "base": "u64", "per_byte": "u64", "per_leaf": "u64"}],
+    "Parameters": ["struct", {"checkpoint_interval": "u64", "archive_bound": "u64", "max_batches": "u32", "max_batch_bytes": "u32", "fees": "FeeRule"}],
+    "Checkpoint": ["struct", {"sequence": "u64", "epoch": "u64", "time": "u64", "block": ["fixed", 32], "history": ["fixed", 32], "state": ["fixed", 32], "leaves": "u64", "validators": ["list", ["fixed", 32]], "next": ["option", ["tuple", ["u64", ["list", ["fixed", 32]]]]], "parameters": "Parameters"}],
+    "VoteKind": ["enum", {
+        "prepare": "unit",
+        "commit": "unit",
+        "checkpoint": "unit",
+    }],
+    "Vote": ["struct", {"epoch": "u64", "kind": "VoteKind", "view": "u64", "sequence": "u64", "digest": ["fixed", 32]}],
+    "Certificate": ["struct", {"vote": "Vote", "signers": "bytes", "signatures": ["list", ["fixed", 64]]}],
+    "CertifiedCheckpoint": ["struct", {"checkpoint": "Checkpoint", "certificate": "Certificate"}],
+    "FinalReceipt": ["struct", {"receipt": "Receipt", "index": "u32", "in_block": ["list", ["fixed", 32]], "header": "Header", "in_history": ["list", ["fixed", 32]], "checkpoint": "CertifiedCheckpoint"}],
+    "KeyProof": ["struct", {"beside": ["list", ["fixed", 32]], "leaf": ["option", ["tuple", [["fixed", 32], "bytes"]]]}],
+    "AccountProof": ["struct", {"beside": ["list", ["fixed", 32]], "leaves": ["list", ["tuple", [["fixed", 32], "bytes"]]]}],
+    "Account": ["struct", {"id": "account", "keys": ["list", ["fixed", 32]], "threshold": "u8", "nonces": ["array", "u64", 16]}],
+    "Holding": ["struct", {"asset": "u32", "balance": "u64", "entries": "u64", "head": ["fixed", 32]}],
+    "Asset": ["struct", {"name": "string", "decimals": "u8", "issuer": "account", "supply": "u64"}],
+    "FirstValidator": ["struct", {"key": ["fixed", 32], "address": "string"}],
+    "HoldState": ["enum", {
+        "placed": "unit",
+        "captured": "unit",
+        "voided": "unit",
+        "expired": "unit",
+    }],
+    "HoldTerms": ["struct", {"payer": "account", "payee": "account", "asset": "u32", "units": "u64", "until_ms": "u64"}],
+    "LedgerEvent": ["enum", {
+        "transfer": ["struct", {"asset": "u32", "from": "account", "to": "account", "units": "u64"}],
+        "issue": ["struct", {"asset": "u32", "to": "account", "units": "u64"}],
+        "burn": ["struct", {"asset": "u32", "from": "account", "units": "u64"}],
+        "fee": ["struct", {"asset": "u32", "from": "account", "units": "u64"}],
+        "hold": ["struct", {"hold": "u64", "state": "HoldState", "terms": "HoldTerms"}],
+        "scheduled": ["struct", {"by": "id", "module": "u16", "at_ms": "u64", "height": "u64", "index": "u32"}],
+    }],
+    "Stream": ["struct", {"module": "u16", "asset": "u32", "idle": ["list", ["fixed", 16]], "earning": "u64", "index": "u128", "pending": "u64", "from_ms": "u64", "until_ms": "u64"}],
+    "Share": ["struct", {"deposited": "u64", "index": "u128", "accrued": "u128"}],
+    "AssetTerms": ["struct", {"symbol": "string", "cap": ["option", "u64"], "freezable": "bool"}],
+    "Hold": ["struct", {"module": "u16", "terms": "HoldTerms", "expiry": "u128"}],
+    "AssetsAct": ["enum", {
+        "transfer": ["struct", {"asset": "u32", "outputs": ["list", ["tuple", ["account", "u64"]]]}],
+        "create": ["struct", {"name": "string", "decimals": "u8"}],
+        "issue": ["struct", {"asset": "u32", "to": "account", "units": "u64"}],
+        "burn": ["struct", {"asset": "u32", "units": "u64"}],
+        "schedule": ["struct", {"asset": "u32", "to": "account", "units": "u64", "at_ms": "u64"}],
+    }],
+    "AssetsAssetCreated": ["struct", {"asset": "u32"}],
+    "CouncilReady": ["struct", {"key": ["fixed", 32], "epoch": "u64", "address": "string", "signature": ["fixed", 64]}],
+    "CouncilSupport": ["struct", {"key": ["fixed", 32], "newest": "u16", "signature": ["fixed", 64]}],
+    "CouncilAct": ["enum", {
+        "membership": ["struct", {"keys": ["list", ["fixed", 32]], "joining": ["list", "CouncilReady"]}],
+        "parameters": "Parameters",
+        "upgrade": ["struct", {"protocol": "u16", "support": ["list", "CouncilSupport"]}],
+        "module_parameters": ["list", ["tuple", ["string", "u64"]]],
+        "permit": ["struct", {"account": "account", "permitted": "bool"}],
+        "spend_fees": ["struct", {"asset": "u32", "to": "account", "units": "u64"}],
+    }],
+    "DutiesAct": ["enum", {
+        "address": "string",
+        "rejoin": ["struct", {"nonce": "u64"}],
+        "evidence": "bytes",
+    }],
+    "DutiesEquivocation": ["struct", {"epoch": "u64", "validator": "u16"}],
+    "EquityIncome": ["struct", {"dividends": "u64", "buyback": "u64", "treasury": "u64", "claimed": "u64"}],
+    "EquityAllocation": ["enum", {
+        "financing": "unit",
+        "community": "unit",
+        "research": "unit",
+        "business": "unit",
+        "foundation": "unit",
+        "marketing": "unit",
+        "team": "unit",
+        "validators": "unit",
+    }],
+    "EquityGrant": ["struct", {"allocation": "EquityAllocation", "beneficiary": "account", "released": "u64"}],
+    "EquityBeneficiaries": ["struct", {"financing": "account", "community": "account", "research": "account", "business": "account", "marketing": "account", "team": "account"}],
+    "EquityCommittee": ["struct", {"keys": ["list", ["fixed", 32]], "threshold": "u8"}],
+    "EquityAct": ["enum", {
+        "create": ["struct", {"symbol": "string", "beneficiaries": "EquityBeneficiaries", "committee": "EquityCommittee"}],
+        "list": "unit",
+        "claim": "unit",
+        "spend": ["struct", {"asset": "u32", "to": "account", "units": "u64"}],
+        "set_committee": "EquityCommittee",
+    }],
+    "ExchangeFeeMode": ["enum", {
+        "settled": "unit",
+        "spread": "unit",
+    }],
+    "ExchangeAct": ["enum", {
+        "set_rate": ["struct", {"merchant": "account", "price": "u64", "valid_for_ms": "u64"}],
+        "set_mode": ["struct", {"merchant": "account", "mode": "ExchangeFeeMode"}],
+        "sell": ["struct", {"merchant": "account", "units": "u64", "limit": "u64", "reference": "string"}],
+        "buy": ["struct", {"merchant": "account", "units": "u64", "limit": "u64", "reference": "string"}],
+        "convert": ["struct", {"from": "account", "to": "account", "units": "u64", "limit": "u64", "reference": "string"}],
+    }],
+    "ExchangePosted": ["struct", {"price": "u64", "from_ms": "u64", "until_ms": "u64"}],
+    "ExchangeEvent": ["enum", {
+        "rate": ["struct", {"asset": "u32", "mode": "ExchangeFeeMode", "current": "ExchangePosted", "next": ["option", "ExchangePosted"]}],
+        "sold": ["struct", {"asset": "u32", "units": "u64", "point": "u64"}],
+        "bought": ["struct", {"asset": "u32", "units": "u64", "point": "u64"}],
+    }],
+    "ExchangeRate": ["struct", {"mode": "ExchangeFeeMode", "current": "ExchangePosted", "next": ["option", "ExchangePosted"], "recent": ["list", "ExchangePosted"]}],
+    "GovCandidate": ["struct", {"member": "account", "key": ["fixed", 32], "address": "string", "stake": "u64", "is_retiring": "bool"}],
+    "GovNodeOwner": ["struct", {"member": "account", "stake": "u64"}],
+    "GovElection": ["struct", {"number": "u32", "from_ms": "u64", "until_ms": "u64", "next_ms": "u64", "votes": ["list", ["tuple", ["account", "u64"]]]}],
+    "GovLock": ["struct", {"locked": "u64", "unlocking": "u64", "unlock_ms": "u64", "group": "string"}],
+    "GovVoter": ["struct", {"locked": "u64", "weight": "u64", "regrouped_ms": "u64"}],
+    "GovNode": ["struct", {"key": ["fixed", 32], "address": "string", "signature": ["fixed", 64]}],
+    "WmallElectorate": ["enum", {
+        "seats": "unit",
+        "weight": "unit",
+    }],
+    "GovMeasure": ["struct", {"module": "u16", "payload": "bytes"}],
+    "GovMotion": ["struct", {"title": "string", "text": "string", "electorate": "WmallElectorate", "measures": ["list", "GovMeasure"]}],
+    "GovAct": ["enum", {
+        "hand_over": "unit",
+        "lock": ["struct", {"units": "u64"}],
+        "set_group": ["struct", {"member": "account", "group": "string"}],
+        "stand": "GovNode",
+        "retire": "unit",
+        "follow": "GovNode",
+        "elect": ["struct", {"candidates": ["list", "account"]}],
+        "propose": "GovMotion",
+        "vote": ["struct", {"proposal": "u64", "approves": "bool"}],
+        "answer": ["struct", {"roll_call": "u64", "connected": ["list", ["fixed", 32]]}],
+    }],
+    "GovEvent": ["enum", {
+        "proposed": ["struct", {"proposal": "u64"}],
+    }],
+    "GovStage": ["enum", {
+        "voting": "unit",
+        "rejected": "unit",
+        "passed": "unit",
+        "executed": "unit",
+        "failed": "unit",
+    }],
+    "GovSeatVote": ["struct", {"key": ["fixed", 32], "approves": "bool"}],
+    "GovProposal": ["struct", {"id": "u64", "proposer": "account", "motion": "GovMotion", "deposit": "u64", "stage": "GovStage", "from_ms": "u64", "until_ms": "u64", "due_ms": "u64", "yes": "u64", "no": "u64", "needed": "u64", "seats": ["list", "GovSeatVote"]}],
+    "GovRollCall": ["struct", {"number": "u64", "answered": ["list", ["fixed", 32]], "seen": ["list", ["tuple", [["fixed", 32], "u16"]]]}],
+    "GovPresence": ["struct", {"key": ["fixed", 32], "misses": "u32"}],
+    "IssuersAct": ["enum", {
+        "create": ["struct", {"name": "string", "decimals": "u8", "terms": "AssetTerms"}],
+        "set_symbol": ["struct", {"asset": "u32", "symbol": "string"}],
+        "set_issuer": ["struct", {"asset": "u32", "issuer": "account"}],
+        "freeze": ["struct", {"asset": "u32", "account": "account", "frozen": "bool"}],
+    }],
+    "IssuersEvent": ["enum", {
+        "defined": ["struct", {"asset": "u32", "symbol": "string"}],
+        "issuer_changed": ["struct", {"asset": "u32", "issuer": "account"}],
+        "frozen": ["struct", {"asset": "u32", "account": "account", "frozen": "bool"}],
+    }],
+    "KeysSetKeys": ["struct", {"keys": ["list", ["fixed", 32]], "threshold": "u8"}],
+    "MarketPair": ["struct", {"decimals": "u8", "bids": "u16", "asks": "u16", "auction_ms": ["option", "u64"], "auctions": "u64"}],
+    "MarketSide": ["enum", {
+        "buy": "unit",
+        "sell": "unit",
+    }],
+    "MarketCommission": ["struct", {"broker": "account", "bps": "u16"}],
+    "MarketTerms": ["struct", {"asset": "u32", "side": "MarketSide", "units": "u64", "price": "u64", "commission": ["option", "MarketCommission"]}],
+    "MarketOrder": ["struct", {"id": "u64", "owner": "account", "terms": "MarketTerms", "until_ms": "u64", "firm_ms": "u64", "height": "u64", "transaction": "id"}],
+    "MarketQuantity": ["struct", {"asset": "u32", "units": "u64"}],
+    "MarketOffer": ["struct", {"subscription_limit": "u64", "redemption_limit": "u64", "floor": "u64", "ceiling": "u64"}],
+    "MarketAct": ["enum", {
+        "place": ["struct", {"terms": "MarketTerms", "valid_for_ms": "u64", "reference": "string"}],
+        "cancel": ["struct", {"order": "u64"}],
+        "swap": ["struct", {"with": "account", "give": "MarketQuantity", "take": "MarketQuantity", "reference": "string"}],
+        "trade_with_treasury": ["struct", {"side": "MarketSide", "units": "u64", "limit": "u64", "reference": "string"}],
+        "set_offer": "MarketOffer",
+    }],
+    "MarketAuction": ["struct", {"time_ms": "u64", "price": "u64", "units": "u64"}],
+    "MembersRole": ["enum", {
+        "merchant": "unit",
+        "gateway": "unit",
+        "market_maker": "unit",
+        "broker": "unit",
+        "arbiter": "unit",
+        "holder": "unit",
+        "community": "unit",
+    }],
+    "MembersStatus": ["enum", {
+        "active": "unit",
+        "suspended": "unit",
+        "revoked": "unit",
+    }],
+    "MembersMember": ["struct", {"account": "account", "id": "u32", "name": "string", "roles": ["list", "MembersRole"], "status": "MembersStatus", "deposit": "u64"}],
+    "MembersRight": ["enum", {
+        "till": "unit",
+        "finance": "unit",
+    }],
+    "MembersAct": ["enum", {
+        "admit": ["struct", {"account": "account", "name": "string", "roles": ["list", "MembersRole"], "deposit": "u64"}],
+        "set_status": ["struct", {"account": "account", "status": "MembersStatus"}],
+        "delegate": ["struct", {"account": "account", "right": "MembersRight", "daily_limit": "u64"}],
+        "dismiss": ["struct", {"account": "account"}],
+    }],
+    "MembersEvent": ["enum", {
+        "member": "MembersMember",
+        "staff": ["struct", {"merchant": "account", "account": "account", "right": ["option", "MembersRight"]}],
+    }],
+    "PaymentsReferenced": ["struct", {"content": ["fixed", 32], "transaction": "id", "height": "u64", "hold": ["option", "u64"]}],
+    "PaymentsNote": ["struct", {"memo": "string", "reference": "string"}],
+    "PaymentsAct": ["enum", {
+        "transfer": ["struct", {"asset": "u32", "to": "account", "units": "u64", "note": "PaymentsNote"}],
+        "issue": ["struct", {"asset": "u32", "to": "account", "units": "u64", "note": "PaymentsNote"}],
+        "hold": ["struct", {"asset": "u32", "to": "account", "units": "u64", "duration_ms": "u64", "note": "PaymentsNote"}],
+        "capture": ["struct", {"hold": "u64", "units": "u64"}],
+        "void": ["struct", {"hold": "u64"}],
+    }],
+    "PaymentsEvent": ["enum", {
+        "repeated": "PaymentsReferenced",
+    }],
+    "PointsCustomer": ["enum", {
+        "account": "account",
+        "member": ["fixed", 16],
+    }],
+    "PointsChange": ["enum", {
+        "award": ["struct", {"customer": "PointsCustomer", "units": "u64"}],
+        "reverse": ["struct", {"sale": "string", "units": ["option", "u64"]}],
+        "deduct": ["struct", {"member": ["fixed", 16], "units": "u64"}],
+        "redeem": ["struct", {"member": ["fixed", 16], "units": "u64"}],
+    }],
+    "PointsEntry": ["struct", {"reference": "string", "change": "PointsChange"}],
+    "PointsAct": ["enum", {
+        "create": ["struct", {"symbol": "string", "name": "string", "decimals": "u8", "fingerprint": ["fixed", 32]}],
+        "record": ["struct", {"merchant": "account", "entries": ["list", "PointsEntry"]}],
+        "redeem": ["struct", {"merchant": "account", "units": "u64", "reference": "string"}],
+        "offer_link": ["struct", {"merchant": "account", "member": ["fixed", 16], "account": "account"}],
+        "accept_link": ["struct", {"merchant": "account"}],
+        "return": ["struct", {"merchant": "account", "units": "u64", "reference": "string"}],
+    }],
+    "PointsEvent": ["enum", {
+        "created": ["struct", {"merchant": "account", "asset": "u32"}],
+        "recorded": ["struct", {"asset": "u32", "customer": "PointsCustomer", "units": "u64", "debt": "u64"}],
+        "repeated": ["struct", {"transaction": "id", "height": "u64"}],
+        "linked": ["struct", {"asset": "u32", "member": ["fixed", 16], "account": "account"}],
+    }],
+    "PointsProgram": ["struct", {"merchant": "account", "asset": "u32", "decimals": "u8", "fingerprint": ["fixed", 32], "held": "u64", "debt": "u64"}],
+    "PointsCard": ["struct", {"balance": "u64", "debt": "u64", "account": ["option", "account"], "forwarded": "u64", "offered": ["option", "account"]}],
+    "PointsRecorded": ["struct", {"content": ["fixed", 32], "transaction": "id", "height": "u64", "customer": "PointsCustomer", "reversible": ["option", "u64"]}],
+    "RecordsRecord": ["struct", {"topic": "string", "data": "bytes"}],
+    "RecordsRecorded": ["struct", {"transaction": "id"}],
+    "ReserveListing": ["struct", {"merchant": "account", "asset": "u32", "ceiling": "u64", "haircut_bps": "u16", "points": "u64", "minted": "u64"}],
+    "ReserveAct": ["enum", {
+        "open": ["struct", {"symbol": "string"}],
+        "list": ["struct", {"merchant": "account", "ceiling": "u64", "haircut_bps": "u16"}],
+        "attest": ["struct", {"to": "account", "units": "u64", "reference": "string"}],
+        "withdraw": ["struct", {"gateway": "account", "units": "u64", "reference": "string"}],
+        "pay": ["struct", {"withdrawal": "u64"}],
+        "decline": ["struct", {"withdrawal": "u64"}],
+        "mint": ["struct", {"merchant": "account", "units": "u64", "limit": "u64", "reference": "string"}],
+        "redeem": ["struct", {"merchant": "account", "units": "u64", "limit": "u64", "reference": "string"}],
+    }],
+    "ReserveGateway": ["struct", {"account": "account", "id": "u32", "attested": "u64", "pending": "u64", "day": "u64", "today": "u64"}],
+    "RewardsBudget": ["struct", {"trade": "u64", "storage": "u64"}],
+    "RewardsAttestors": ["struct", {"accounts": ["list", "account"], "threshold": "u8"}],
+    "RewardsRegistration": ["struct", {"disk": ["fixed", 32], "account": "account", "signed_ms": "u64", "signature": ["fixed", 64]}],
+    "RewardsNodeFigures": ["struct", {"node": "string", "disk": ["fixed", 32], "unprotected_bytes": "u64", "single_bytes": "u64", "double_bytes": "u64", "passed": "u32", "failed": "u32", "availability_bps": "u16"}],
+    "RewardsAct": ["enum", {
+        "set_budget": "RewardsBudget",
+        "set_attestors": "RewardsAttestors",
+        "join": ["struct", {"community": ["option", "account"]}],
+        "register": ["list", "RewardsRegistration"],
+        "report": ["struct", {"period": "u32", "nodes": ["list", "RewardsNodeFigures"]}],
+        "claim": "unit",
+    }],
+    "RewardsPeriod": ["struct", {"number": "u32", "from_ms": "u64", "until_ms": "u64", "fees": "u64", "trade_reward": "u64", "storage_reward": "u64", "is_unattested": "bool"}],
+    "RewardsEarnings": ["struct", {"claimable": "u64", "fees": "u64", "period": "u32", "community": ["option", "account"]}],
+    "RewardsNodeReward": ["struct", {"figures": "RewardsNodeFigures", "account": ["option", "account"], "reward": "u64"}],
+    "SettlementAct": ["enum", {
+        "deposit": ["struct", {"merchant": "account", "units": "u64", "reference": "string"}],
+        "withdraw": ["struct", {"merchant": "account", "units": "u64", "reference": "string"}],
+        "dispute": ["struct", {"merchant": "account", "period": "u32", "reason": "string"}],
+        "rule": ["struct", {"merchant": "account", "period": "u32", "refund": "u64", "reason": "string"}],
+    }],
+    "SettlementEvent": ["enum", {
+        "closed": ["struct", {"merchant": "account", "period": "u32", "hash": ["fixed", 32], "required": "u64", "cover_by_ms": ["option", "u64"]}],
+        "disputed": ["struct", {"merchant": "account", "period": "u32"}],
+        "paid": ["struct", {"merchant": "account", "period": "u32", "payout": "u64", "refund": "u64"}],
+    }],
+    "SettlementLineKind": ["enum", {
+        "points_sold": "unit",
+        "points_bought": "unit",
+        "fee": "unit",
+        "deposit": "unit",
+        "withdrawal": "unit",
+        "payout": "unit",
+        "refund": "unit",
+    }],
+    "SettlementLine": ["struct", {"kind": "SettlementLineKind", "count": "u64", "units": "u64"}],
+    "SettlementPeriod": ["struct", {"merchant": "account", "name": "string", "number": "u32", "from_ms": "u64", "until_ms": "u64", "opening": "u64", "closing": "u64", "lines": ["list", "SettlementLine"], "previous": ["fixed", 32]}],
+    "SettlementDeposit": ["struct", {"required": "u64", "cover_by_ms": ["option", "u64"], "withheld": "u64", "volumes": ["array", "u64", 3], "fee_remainder": "u64", "open": "SettlementPeriod"}],
+    "SettlementRuling": ["struct", {"arbiter": "account", "refund": "u64", "reason": "string"}],
+    "SettlementStatement": ["struct", {"period": "SettlementPeriod", "hash": ["fixed", 32], "pay_at_ms": "u64", "dispute": ["option", "string"], "ruling": ["option", "SettlementRuling"], "paid": ["option", "u64"]}],
+};
+
+/** The number of each module, and the layouts of its actions and events. */
+export const MODULES: Record<string, [number, Layout, Layout]> = {
+    "ledger": [0, ["enum", {}], "LedgerEvent"],
+    "assets": [1, "AssetsAct", "AssetsAssetCreated"],
+    "records": [2, "RecordsRecord", "RecordsRecorded"],
+    "keys": [3, "KeysSetKeys", "unit"],
+    "council": [4, "CouncilAct", "unit"],
+    "duties": [5, "DutiesAct", "DutiesEquivocation"],
+    "issuers": [6, "IssuersAct", "IssuersEvent"],
+    "payments": [7, "PaymentsAct", "PaymentsEvent"],
+    "members": [8, "MembersAct", "MembersEvent"],
+    "points": [9, "PointsAct", "PointsEvent"],
+    "reserve": [10, "ReserveAct", "unit"],
+    "exchange": [11, "ExchangeAct", "ExchangeEvent"],
+    "settlement": [12, "SettlementAct", "SettlementEvent"],
+    "equity": [13, "EquityAct", "unit"],
+    "rewards": [14, "RewardsAct", "unit"],
+    "market": [15, "MarketAct", "unit"],
+    "gov": [16, "GovAct", "GovEvent"],
+};
+
+/** The module and name of each table, and the layouts of its keys and values. */
+export const TABLES: Record<keyof Tables, [number, string, Layout, Layout]> = {
+    "ledger.stream": [0, "stream", "unit", "Stream"],
+    "ledger.shares": [0, "shares", ["fixed", 16], "Share"],
+    "ledger.asset-terms": [0, "asset-terms", "u32", "AssetTerms"],
+    "ledger.symbols": [0, "symbols", "string", "u32"],
+    "ledger.frozen": [0, "frozen", ["tuple", ["u32", ["fixed", 16]]], "unit"],
+    "ledger.holds": [0, "holds", "position", "Hold"],
+    "ledger.permits": [0, "permits", "account", "unit"],
+    "equity.income": [13, "income", "unit", "EquityIncome"],
+    "equity.grants": [13, "grants", "unit", ["list", "EquityGrant"]],
+    "exchange.rates": [11, "rates", "account", "ExchangeRate"],
+    "gov.candidates": [16, "candidates", "unit", ["list", "GovCandidate"]],
+    "gov.nodes": [16, "nodes", ["fixed", 32], "GovNodeOwner"],
+    "gov.offenders": [16, "offenders", ["fixed", 32], "unit"],
+    "gov.election": [16, "election", "unit", "GovElection"],
+    "gov.ranking": [16, "ranking", "unit", ["list", "account"]],
+    "gov.locks": [16, "locks", "account", "GovLock"],
+    "gov.voters": [16, "voters", "account", "GovVoter"],
+    "gov.proposals": [16, "proposals", "position", "GovProposal"],
+    "gov.roll-call": [16, "roll-call", "unit", "GovRollCall"],
+    "gov.presence": [16, "presence", "unit", ["list", "GovPresence"]],
+    "market.pairs": [15, "pairs", "u32", "MarketPair"],
+    "market.orders": [15, "orders", "position", "MarketOrder"],
+    "market.auctions": [15, "auctions", "position", "MarketAuction"],
+    "market.offer": [15, "offer", "unit", "MarketOffer"],
+    "members.members": [8, "members", "account", "MembersMember"],
+    "payments.references": [7, "references", ["tuple", ["account", "string"]], "PaymentsReferenced"],
+    "reserve.point": [10, "point", "unit", "u32"],
+    "points.programs": [9, "programs", "account", "PointsProgram"],
+    "points.merchants": [9, "merchants", "position", "account"],
+    "points.cards": [9, "cards", "position", "PointsCard"],
+    "points.entries": [9, "entries", ["tuple", ["account", "string"]], "PointsRecorded"],
+    "reserve.basket": [10, "basket", "position", "ReserveListing"],
+    "reserve.gateways": [10, "gateways", "position", "ReserveGateway"],
+    "rewards.budget": [14, "budget", "unit", "RewardsBudget"],
+    "rewards.open-period": [14, "open-period", "unit", "RewardsPeriod"],
+    "rewards.periods": [14, "periods", "position", "RewardsPeriod"],
+    "rewards.earnings": [14, "earnings", "account", "RewardsEarnings"],
+    "rewards.attestors": [14, "attestors", "unit", "RewardsAttestors"],
+    "rewards.payouts": [14, "payouts", ["fixed", 32], ["tuple", ["account", "u64"]]],
+    "rewards.node-rewards": [14, "node-rewards", "position", ["list", "RewardsNodeReward"]],
+    "settlement.deposits": [12, "deposits", "position", "SettlementDeposit"],
+    "settlement.statements": [12, "statements", "position", "SettlementStatement"],
+    "equity.wmall": [13, "wmall", "unit", "u32"],
+    "equity.listed": [13, "listed", "unit", "u64"],
+    "gov.handed-over": [16, "handed-over", "unit", "u64"],
+};
+
+/** The error code and the meaning of each result code. */
+export const RESULT_CODES: Partial<Record<number, [string, string]>> = {
+    1: ["no_effect", "the fee exceeds the transaction's limit or the payer's balance"],
+    2: ["no_effect", "the transaction needs more work than the limit allows; split it"],
+    3: ["no_effect", "the module may not use this account, table or operation"],
+    4: ["no_effect", "the id is reserved, and cannot be an account"],
+    5: ["no_effect", "the asset's issuer has frozen the paying account"],
+    6: ["no_effect", "the supply would exceed the asset's cap"],
+    7: ["no_effect", "on this chain, adding accounts, assets or records needs a fee, a permitted sponsor, or the council's permission (`wmall chain council permit`)"],
+    8: ["no_effect", "there is no such hold; it may have been captured or voided, or have expired"],
+    9: ["no_effect", "a symbol has 2 to 12 capital letters and digits, and starts with a letter"],
+    10: ["no_effect", "another asset has this symbol"],
+    16: ["no_effect", "the chain has no such module"],
+    17: ["no_effect", "the payload is malformed"],
+    18: ["no_effect", "a value is zero, empty or out of range"],
+    19: ["no_effect", "there is no such asset"],
+    20: ["no_effect", "insufficient balance"],
+    21: ["no_effect", "a balance or a supply would overflow"],
+    22: ["no_effect", "only the asset's issuer may do this"],
+    23: ["no_effect", "the keys or their threshold are invalid"],
+    24: ["no_effect", "only the council may do this"],
+    25: ["no_effect", "only a validator may do this"],
+    26: ["no_effect", "a joining validator's readiness statement is missing, invalid or too old"],
+    27: ["no_effect", "another change of the validators is pending until the next epoch"],
+    28: ["no_effect", "the evidence is invalid or too old"],
+    29: ["no_effect", "a validator rejoined less than ten minutes ago"],
+    400: ["no_effect", "not every validator has announced the next protocol version"],
+    600: ["no_effect", "the asset was not created with the option to freeze accounts"],
+    601: ["no_effect", "the asset already has a symbol, which cannot be changed"],
+    700: ["reference_used", "the sender has already used this reference for a different payment"],
+    701: ["no_effect", "only the hold's payee may do this"],
+    800: ["no_effect", "the account is not a member; staff must name their merchant"],
+    801: ["no_effect", "the member does not have the role that this action needs"],
+    802: ["no_effect", "the council has suspended or revoked the member"],
+    803: ["no_effect", "only the merchant, or its staff with the necessary right, may do this"],
+    804: ["daily_limit", "this exceeds the staff key's daily limit; the merchant can raise it"],
+    900: ["no_effect", "the merchant has not created its points (`wmall points create`)"],
+    901: ["no_effect", "the merchant already has its points"],
+    902: ["reference_used", "the merchant has used this reference for a different entry"],
+    903: ["no_effect", "the merchant has no award with this reference"],
+    904: ["no_effect", "this would reverse more points than the sale awarded"],
+    905: ["no_effect", "the member number has too few points; a linked wallet must return them first"],
+    906: ["no_effect", "the merchant has not offered or linked a member number to this account"],
+    1000: ["no_effect", "the council has not created POINT yet (`wmall reserve open`)"],
+    1001: ["no_effect", "POINT already exists"],
+    1002: ["no_effect", "this exceeds the gateway's limit per deposit or per day (reserve.max_deposit, reserve.daily_limit)"],
+    1003: ["no_effect", "the gateway has not attested that much money; withdraw less, or choose another gateway"],
+    1004: ["no_effect", "the gateway has no such open withdrawal; it may have been decided, or have expired"],
+    1005: ["no_effect", "the council has not listed these points in the basket"],
+    1006: ["no_effect", "this would mint more POINT against these points than their ceiling allows"],
+    1007: ["no_effect", "these points in the basket are worth less than the POINT minted against them"],
+    1008: ["no_effect", "the basket has too few of these points"],
+    1100: ["no_effect", "the merchant has not posted a rate (`wmall exchange rate`)"],
+    1101: ["stale_rate", "the merchant's rate has expired; the merchant must post it again"],
+    1102: ["no_effect", "the rate would change too much within a day (exchange.max_change_bps, by default 20%)"],
+    1103: ["no_effect", "the rate has changed 48 times within a day; try later"],
+    1104: ["slippage", "the result would be worse than the trade's limit; get a new quote"],
+    1105: ["no_effect", "the trade is too small to yield anything"],
+    1200: ["no_effect", "the merchant has not paid its deposit yet (`wmall settlement deposit`)"],
+    1201: ["empty_deposit", "the merchant's deposit does not cover this trade; sell fewer points, or try later"],
+    1202: ["deposit_overdue", "the merchant has not covered the shortfall of its deposit (`wmall settlement deposit`)"],
+    1203: ["no_effect", "the deposit would be below its requirement"],
+    1204: ["no_effect", "the statement is not closed, is already disputed, or its dispute window has ended"],
+    1205: ["no_effect", "the statement has no open dispute"],
+    1206: ["no_effect", "an arbiter cannot rule on its own statement"],
+    1300: ["no_effect", "the council has not created WMALL yet (`wmall equity create`)"],
+    1301: ["no_effect", "WMALL already exists"],
+    1302: ["no_effect", "the council has not declared the listing of WMALL yet (`wmall equity list`)"],
+    1303: ["no_effect", "WMALL is already listed"],
+    1304: ["no_effect", "no dividends have accrued to this account since its last claim"],
+    1400: ["no_effect", "this account has no rewards to claim; they become claimable when their period is paid"],
+    1401: ["no_effect", "only an attestor may report on the store (`wmall equity attestors`)"],
+    1402: ["no_effect", "a report must be on the period that ended last"],
+    1403: ["no_effect", "a disk's signature is invalid, dated in the future, or older than its last registration"],
+    1500: ["no_effect", "only WMALL and merchants' points are traded on the market"],
+    1501: ["no_effect", "an account has at most 16 open orders, and a market maker 128; cancel one first"],
+    1502: ["no_effect", "this side of the book is full; an order must be better and as large as one in it, and outlast the next auction"],
+    1503: ["no_effect", "the sender has no such open order; it may have traded, expired or been displaced"],
+    1504: ["no_effect", "the treasury has made no offer, or WMALL has not traded for a day"],
+    1505: ["no_effect", "this exceeds the treasury's daily limit or its funds"],
+    1506: ["no_effect", "the other party must sign a swap, and it cannot have a sponsor"],
+    1507: ["no_effect", "the order has displaced another one, so it cannot be cancelled before the next auction"],
+    1600: ["no_effect", "the council has handed its powers to the association; use `wmall gov propose`"],
+    1601: ["no_effect", "the council has not handed its powers to the association (`wmall gov hand-over`)"],
+    1602: ["no_effect", "the member has no weight in this vote: it must lock WMALL (`wmall gov lock`), or its group changed during the vote"],
+    1603: ["no_effect", "a candidate's stake stays locked until it has retired and its seat has ended"],
+    1604: ["no_effect", "the node's statement is for another member or chain, or its key belongs to another member or has equivocated"],
+    1605: ["no_effect", "the member has a validator; it must retire, and its seat must end first"],
+    1606: ["no_effect", "the member is not a candidate (`wmall gov show`)"],
+    1607: ["no_effect", "there are already 100 candidates"],
+    1608: ["no_effect", "no election is open; `wmall gov show` has the date of the next one"],
+    1609: ["no_effect", "the roll call has ended, or the validator has answered it"],
+    1610: ["no_effect", "too many proposals are in their vote: 4 of this proposer, or 64 in all"],
+    1611: ["no_effect", "there is no such proposal, or its vote has ended"],
+    1612: ["no_effect", "only the seats vote on a protocol matter, with the member's or the validator's key"],
+};

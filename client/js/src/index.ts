@@ -1,0 +1,10 @@
+/** Client of the Wmall ledger. It verifies receipts and balances against the genesis. */
+
+export { parseAccount } from "./addresses.js";
+export { parseAmount, showAmount } from "./amounts.js";
+export { Client, type Award, type ClientOptions } from "./client.js";
+export { WmallError } from "./errors.js";
+export type { Action, DecodedEvent } from "./generated.js";
+export { Key, MemberSecret } from "./keys.js";
+export type { AssetInfo, Balance, HistoryOptions, HistoryPage } from "./reader.js";
+export { decodeAction, encodeAction, encodeTransaction, type Executed, type Place } from "./receipts.js";

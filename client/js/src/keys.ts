@@ -1,0 +1,107 @@
+/** Secret keys and member secrets, in the command line's file formats. */
+
+import { open, type FileHandle } from "node:fs/promises";
+import { dirname } from "node:path";
+import { ed25519 } from "@noble/curves/ed25519.js";
+import { blake3 } from "@noble/hashes/blake3.js";
+import { randomBytes, utf8ToBytes } from "@noble/hashes/utils.js";
+import { hex } from "@scure/base";
+import { showAccount } from "./addresses.js";
+import { derive } from "./codec.js";
+import { WmallError } from "./errors.js";
+
+const KEY_HEAD = "wmall ed25519 secret key v1";
+const MAX_FILE = 4096;
+const IS_POSIX = process.platform !== "win32";
+
+async function withFile<T>(path: string, flags: string, use: (file: FileHandle) => Promise<T>): Promise<T> {
+  let file: FileHandle | undefined;
+  try {
+    file = await open(path, flags, 0o600);
+    return await use(file);
+  } catch (thrown) {
+    const { code, message } = thrown as NodeJS.ErrnoException;
+    throw new WmallError(code === "EEXIST" ? "already_exists" : flags === "r" ? "bad_config" : "local", message);
+  } finally {
+    await file?.close();
+  }
+}
+
+async function readSecret(path: string, head: string, isPrivate: boolean): Promise<Uint8Array> {
+  const [{ mode }, { buffer, bytesRead }] = await withFile(path, "r", (file) =>
+    Promise.all([file.stat(), file.read(new Uint8Array(MAX_FILE), 0, MAX_FILE)]),
+  );
+  if (isPrivate && IS_POSIX && mode & 0o077) {
+    throw new WmallError("bad_config", `${path}: other users can access this file; restrict it with \`chmod 600\``);
+  }
+  const encoding = buffer[0] === 0xff ? "utf-16le" : buffer[0] === 0xfe ? "utf-16be" : "utf-8";
+  const text = new TextDecoder(encoding).decode(buffer.subarray(0, bytesRead));
+  const match = new RegExp(`^\\s*${head}\\s+([0-9a-fA-F]{64})(\\s|$)`).exec(text);
+  if (!match) throw new WmallError("bad_config", `${path}: expected the line "${head}" and 64 hexadecimal digits`);
+  return hex.decode(match[1]);
+}
+
+/** An Ed25519 secret key. */
+export class Key {
+  readonly #seed: Uint8Array;
+  readonly public: Uint8Array;
+  readonly address: string;
+
+  constructor(seed: Uint8Array) {
+    if (seed.length !== 32) throw new WmallError("usage", "a seed has 32 bytes");
+    this.#seed = Uint8Array.from(seed);
+    this.public = ed25519.getPublicKey(seed);
+    this.address = showAccount(derive("account", this.public));
+  }
+
+  /** Generates a random key. */
+  static generate(): Key {
+    return new Key(randomBytes(32));
+  }
+
+  /** Reads a key file. Rejects a file that other users can access. */
+  static async load(path: string): Promise<Key> {
+    return new Key(await readSecret(path, KEY_HEAD, true));
+  }
+
+  /** Writes the key to a new file with mode 0600. Fails if the file exists. */
+  async save(path: string): Promise<void> {
+    await withFile(path, "wx", async (file) => {
+      await file.writeFile(`${KEY_HEAD}\n${hex.encode(this.#seed)}\n`);
+      await file.sync();
+    });
+    if (IS_POSIX) await withFile(dirname(path), "r", (directory) => directory.sync());
+  }
+
+  /** Returns the signature of a message. */
+  sign(message: Uint8Array): Uint8Array {
+    return ed25519.sign(message, this.#seed);
+  }
+
+  /** Returns the member secret of the merchant that has this key. */
+  memberSecret(): MemberSecret {
+    return new MemberSecret(derive("member secret", this.#seed));
+  }
+}
+
+/** The key of the hash that hides a merchant's member numbers. It cannot sign anything. */
+export class MemberSecret {
+  readonly #secret: Uint8Array;
+  readonly fingerprint: Uint8Array;
+
+  constructor(secret: Uint8Array) {
+    this.#secret = secret;
+    this.fingerprint = derive("member fingerprint", secret);
+  }
+
+  /** Reads a file that `wmall points secret` wrote. */
+  static async load(path: string): Promise<MemberSecret> {
+    return new MemberSecret(await readSecret(path, "wmall member secret 1", false));
+  }
+
+  /** Returns what the chain sees of a member number. */
+  member(number: string): Uint8Array {
+    if (!number.trim()) throw new WmallError("usage", "the member number is empty");
+    return blake3(utf8ToBytes(number.trim()), { key: this.#secret }).slice(0, 16);
+  }
+}

@@ -1,0 +1,215 @@
+/** Reads balances, assets, tables and histories, and verifies their proofs. */
+
+import { setTimeout as sleep } from "node:timers/promises";
+import { bytesToNumberBE, equalBytes } from "@noble/curves/utils.js";
+import { concatBytes, utf8ToBytes } from "@noble/hashes/utils.js";
+import { base64, hex } from "@scure/base";
+import { parseAccount, parseId } from "./addresses.js";
+import { decode, derive, encode } from "./codec.js";
+import { WmallError, check } from "./errors.js";
+import { TABLES, type Checkpoint, type PointsCard, type Tables, type Unsigned } from "./generated.js";
+import type { MemberSecret } from "./keys.js";
+import { provenPage, provenValue } from "./merkle.js";
+import type { Network, Peer } from "./network.js";
+import { executed, transactionId, type Executed, type Place } from "./receipts.js";
+import { QUICK_CALL_MS } from "./rpc.js";
+
+const PAGE = 100;
+const POLL_MS = 500;
+
+/** An asset's id or symbol. */
+export type AssetName = number | string;
+
+/** An asset. `supply` is in units. */
+export interface AssetInfo {
+  id: number;
+  symbol: string | null;
+  name: string;
+  decimals: number;
+  issuer: string;
+  supply: bigint;
+}
+
+/** An account's units of one asset, at the checkpoint with this height. */
+export interface Balance {
+  asset: number;
+  units: bigint;
+  height: number;
+}
+
+/** Up to 100 entries, oldest first, and the `start` of the next page. */
+export interface HistoryPage {
+  entries: Executed[];
+  next: Place;
+}
+
+export interface HistoryOptions {
+  /** The first position to return. The default is the start of the chain. */
+  start?: Place;
+  /** Lists the account's scheduled actions instead of its transactions. */
+  scheduled?: boolean;
+  /** With `false`, the entries are one validator's report, without proofs. */
+  verify?: boolean;
+}
+
+/** Joins the first 16 bytes of each half of a state key. */
+export function stateKey(owner: Uint8Array, entry: Uint8Array = new Uint8Array(16)): Uint8Array {
+  return concatBytes(owner.subarray(0, 16), entry.subarray(0, 16));
+}
+
+function tablePrefix(module: number, name: string): Uint8Array {
+  return derive("table", concatBytes(encode("u16", module), utf8ToBytes(name)));
+}
+
+/** Returns the proven value at a state key, and the checkpoint that proves it. */
+export async function readValue(peer: Peer, key: Uint8Array): Promise<[Uint8Array | null, Checkpoint]> {
+  const view = await peer.validator.call("stateProof", [hex.encode(key)]);
+  const checkpoint = await peer.checkpoint(view.checkpoint);
+  return [provenValue(checkpoint.state, key, base64.decode(view.proof)), checkpoint];
+}
+
+function unsignedOf(encoded: string | null): Unsigned | null {
+  return encoded ? decode("Transaction", base64.decode(encoded)).unsigned : null;
+}
+
+async function readTransaction(peer: Peer, id: string): Promise<Executed> {
+  const view = await peer.validator.call("transaction", [id], 2 * QUICK_CALL_MS);
+  if (!view.proof) throw new WmallError("not_found", `transaction ${id} is not final yet`);
+  const [{ receipt, header, index }, unsigned] = [await peer.receipt(view.proof, id), unsignedOf(view.transaction)];
+  const ownId = unsigned ? transactionId(unsigned) : hex.encode(derive("scheduled", receipt.events[0].data));
+  check(ownId === id, "the transaction does not match its receipt");
+  return executed(receipt, { height: Number(header.sequence), position: index }, Number(header.time), unsigned);
+}
+
+async function readHistory(peer: Peer, subject: object, start: Place, verify: boolean): Promise<HistoryPage> {
+  const from = { height: start.height, index: start.position };
+  const view = await peer.validator.call("history", [subject, from, PAGE], 2 * QUICK_CALL_MS);
+  // The validator's own `next` has no proof, and could move the cursor past future entries.
+  const page: HistoryPage = { entries: [], next: start };
+  for (const { id, place, time_ms, receipt, transaction } of view.entries.slice(0, PAGE)) {
+    const reported = { height: place.height, position: place.index };
+    const entry = verify
+      ? await readTransaction(peer, id)
+      : executed(decode("Receipt", base64.decode(receipt)), reported, time_ms, unsignedOf(transaction));
+    const { height, position } = entry.place;
+    check((height - page.next.height || position - page.next.position) >= 0, "the history repeats a transaction");
+    page.entries.push(entry);
+    page.next = { height, position: position + 1 };
+  }
+  return page;
+}
+
+/** The reading half of `Client`. */
+export class Reader {
+  constructor(protected readonly network: Network) {}
+
+  private async value(key: Uint8Array): Promise<Uint8Array | null> {
+    return (await this.network.inquire((peer) => readValue(peer, key)))[0];
+  }
+
+  /** Returns a proven entry of a table such as "members.members", or null if it is absent. */
+  async tableEntry<Name extends keyof Tables>(table: Name, key: Tables[Name][0]): Promise<Tables[Name][1] | null> {
+    if (!Object.hasOwn(TABLES, table)) throw new WmallError("usage", `there is no table "${table}"`);
+    const [module, name, keyType, valueType] = TABLES[table];
+    const entry = keyType === "position" ? encode("u128", key).reverse() : derive("table entry", encode(keyType, key));
+    const owner = concatBytes(tablePrefix(module, name).subarray(0, 8), utf8ToBytes("wm-table"));
+    const value = await this.value(stateKey(owner, entry));
+    return value && (decode(valueType, value) as Tables[Name][1]);
+  }
+
+  protected async assetId(asset: AssetName): Promise<number> {
+    const id = typeof asset === "string" ? await this.tableEntry("ledger.symbols", asset.trim().toUpperCase()) : asset;
+    if (id === null) throw new WmallError("not_found", `no asset has the symbol "${asset}"`);
+    return id;
+  }
+
+  /** Returns an asset by id or symbol, proven. */
+  async asset(asset: AssetName): Promise<AssetInfo> {
+    const id = await this.assetId(asset);
+    const found = await this.value(stateKey(tablePrefix(0, "assets"), derive("table entry", encode("u32", id))));
+    if (!found) throw new WmallError("not_found", `there is no asset ${id}`);
+    return { id, symbol: (await this.tableEntry("ledger.asset-terms", id))?.symbol ?? null, ...decode("Asset", found) };
+  }
+
+  /** Returns the address of the merchant whose points have this id or symbol, proven. */
+  async merchant(points: AssetName): Promise<string> {
+    const merchant = await this.tableEntry("points.merchants", BigInt(await this.assetId(points)));
+    if (!merchant) throw new WmallError("not_found", `${points} is an asset, but not a merchant's points`);
+    return merchant;
+  }
+
+  /** Returns an account's units of an asset, proven. */
+  async balance(account: string, asset: AssetName): Promise<bigint> {
+    const entry = derive("holding", encode("u32", await this.assetId(asset), "asset"));
+    const holding = await this.value(stateKey(parseAccount(account), entry));
+    return holding ? decode("Holding", holding).balance : 0n;
+  }
+
+  /** Returns all balances of an account by asset id, proven to be complete. */
+  async balances(account: string): Promise<Balance[]> {
+    const [id, found] = [parseAccount(account), [] as Balance[]];
+    for (let start: Uint8Array | null = stateKey(id); start; ) {
+      const from: Uint8Array = start;
+      const { leaves, next, height } = await this.network.inquire(async (peer) => {
+        const view = await peer.validator.call("accountPage", [hex.encode(id), hex.encode(from)]);
+        const { state, sequence } = await peer.checkpoint(view.checkpoint);
+        return { ...provenPage(state, from, base64.decode(view.proof)), height: Number(sequence) };
+      });
+      for (const [, value] of leaves.filter(([key]) => !equalBytes(key, stateKey(id)))) {
+        const { asset, balance } = decode("Holding", value);
+        found.push({ asset, units: balance, height });
+      }
+      start = next;
+    }
+    return found.sort((one, other) => one.asset - other.asset);
+  }
+
+  protected async member(points: AssetName, number: string, secret: MemberSecret): Promise<Uint8Array> {
+    const program = await this.tableEntry("points.programs", await this.merchant(points));
+    if (program && equalBytes(program.fingerprint, secret.fingerprint)) return secret.member(number);
+    throw new WmallError("usage", `this is not the member secret of ${points}; \`wmall points secret\` saves it`);
+  }
+
+  /** Returns the balance, debt and link of a member number, proven. */
+  async card(points: AssetName, number: string, secret: MemberSecret): Promise<PointsCard> {
+    const [asset, member] = [await this.assetId(points), await this.member(points, number, secret)];
+    const customer = derive("table entry", encode("PointsCustomer", { member })).subarray(4, 16);
+    const card = await this.tableEntry("points.cards", (BigInt(asset) << 96n) | bytesToNumberBE(customer));
+    return card ?? { balance: 0n, debt: 0n, account: null, forwarded: 0n, offered: null };
+  }
+
+  /** Runs a module's query at one validator. The response is JSON, and has no proof. */
+  async query(module: string, query: unknown): Promise<unknown> {
+    return this.network.inquire((peer) => peer.validator.call("query", [module, query]));
+  }
+
+  /** Returns the units that a conversion would yield now. The figure has no proof. */
+  async quote(sell: AssetName, buy: AssetName, units: bigint): Promise<bigint> {
+    const [from, to] = [await this.merchant(sell), await this.merchant(buy)];
+    const quoted = await this.query("exchange", { quote: { from, to, units, at_ms: Date.now() } });
+    if (typeof quoted === "string" && /^\d{1,20}$/.test(quoted)) return BigInt(quoted);
+    throw new WmallError("not_found", "there is no quote: a merchant has no rate, or the quantity is too large");
+  }
+
+  /** Returns a final transaction, proven. Throws `not_found` if it is unknown or not final yet. */
+  async transaction(id: string): Promise<Executed> {
+    return this.network.inquire((peer) => readTransaction(peer, hex.encode(parseId(id))));
+  }
+
+  /** Returns a page of an account's transactions, each proven. A validator can omit entries. */
+  async history(account: string, options: HistoryOptions = {}): Promise<HistoryPage> {
+    const { start = { height: 0, position: 0 }, scheduled = false, verify = true } = options;
+    const subject = { [scheduled ? "scheduled" : "account"]: hex.encode(parseAccount(account)) };
+    return this.network.inquire((peer) => readHistory(peer, subject, start, verify));
+  }
+
+  /** Yields the entries of `history`, and then new ones as they become final, until `signal` aborts. */
+  async *subscribe(account: string, options: HistoryOptions & { signal?: AbortSignal } = {}): AsyncGenerator<Executed> {
+    for (let { start } = options; !options.signal?.aborted; ) {
+      const { entries, next } = await this.history(account, { ...options, start });
+      yield* entries;
+      start = next;
+      if (entries.length === 0) await sleep(POLL_MS);
+    }
+  }
+}

@@ -1,0 +1,120 @@
+"""The client: the reads of `Reader`, and the calls that send transactions."""
+
+from collections.abc import Sequence
+
+from .errors import WmallError
+from .generated import Action, MarketSide, MarketTerms, PaymentsNote, PointsCustomer, PointsEntry
+from .keys import Key, MemberSecret
+from .network import Network
+from .reader import Reader
+from .receipts import Executed, encode_action
+from .sending import execute
+
+
+class Client(Reader):
+    """A client of one chain. It holds no connection, and threads may share it.
+
+    `validators` are RPC addresses. `chain_id` is the hash of the genesis, and the only thing that the client trusts.
+    Validators on other machines need a `token`, and a `ca_file` if their certificates are private. `timeout` limits
+    the wait for a transaction, in seconds. Quantities are whole numbers of an asset's smallest unit.
+    """
+
+    def __init__(
+        self,
+        validators: Sequence[str],
+        chain_id: str,
+        *,
+        token: str | None = None,
+        ca_file: str | None = None,
+        timeout: float = 60,
+    ) -> None:
+        super().__init__(Network(validators, chain_id, token, ca_file))
+        self._timeout = timeout
+
+    def execute(self, key: Key, action: Action, *, sponsor: Key | None = None) -> Executed:
+        """Executes any module's action at most once, and returns its proven receipt. A sponsor pays the fee.
+
+        Raises `WmallError` if the action fails. If the error has `in_doubt_until_ms`, the action may still execute.
+        """
+        keys = [key, sponsor] if sponsor and sponsor.public != key.public else [key]
+        outcome = execute(self._network, keys, encode_action(action), self._timeout)
+        if error := outcome.error():
+            raise error
+        return outcome
+
+    def transfer(
+        self, key: Key, to: str, asset: int | str, units: int, *, memo: str = "", reference: str = ""
+    ) -> Executed:
+        """Transfers units. With a reference, repeating the call pays only once."""
+        note: PaymentsNote = {"memo": memo, "reference": reference}
+        id = self._asset_id(asset)
+        return self.execute(key, {"payments": {"transfer": {"asset": id, "to": to, "units": units, "note": note}}})
+
+    def award(
+        self,
+        key: Key,
+        points: int | str,
+        units: int,
+        *,
+        reference: str,
+        account: str | None = None,
+        member: str | None = None,
+        secret: MemberSecret | None = None,
+    ) -> Executed:
+        """Awards points for the sale `reference`, once, to an account or a member number.
+
+        `key` belongs to the merchant or its till. A till needs the merchant's `secret` for member numbers.
+        """
+        customer: PointsCustomer
+        if account is not None and member is None:
+            customer = {"account": account}
+        elif member is not None and account is None:
+            customer = {"member": self._member(points, member, secret or key.member_secret())}
+        else:
+            raise WmallError("usage", "pass either `account` or `member`")
+        entry: PointsEntry = {"reference": reference, "change": {"award": {"customer": customer, "units": units}}}
+        return self.execute(key, {"points": {"record": {"merchant": self.merchant(points), "entries": [entry]}}})
+
+    def convert(
+        self, key: Key, sell: int | str, buy: int | str, units: int, *, at_least: int, reference: str = ""
+    ) -> Executed:
+        """Converts units of one merchant's points to `at_least` units of another's, or fails with `slippage`."""
+        seller, buyer = self.merchant(sell), self.merchant(buy)
+        return self.execute(
+            key,
+            {
+                "exchange": {
+                    "convert": {"from": seller, "to": buyer, "units": units, "limit": at_least, "reference": reference}
+                }
+            },
+        )
+
+    def claim_dividends(self, key: Key) -> Executed:
+        """Pays the dividends that the key's WMALL has earned."""
+        return self.execute(key, {"equity": "claim"})
+
+    def place_order(
+        self,
+        key: Key,
+        side: MarketSide,
+        asset: int | str,
+        units: int,
+        *,
+        price: int,
+        valid_for_ms: int = 86_400_000,
+        reference: str = "",
+    ) -> Executed:
+        """Places a limit order. `price` is in 0.00000001 POINT for one whole WMALL or point."""
+        id = self._asset_id(asset)
+        terms: MarketTerms = {"asset": id, "side": side, "units": units, "price": price, "commission": None}
+        return self.execute(
+            key, {"market": {"place": {"terms": terms, "valid_for_ms": valid_for_ms, "reference": reference}}}
+        )
+
+    def cancel_order(self, key: Key, order: int) -> Executed:
+        """Cancels what is left of an order. The query `orders` of `market` lists an account's orders."""
+        return self.execute(key, {"market": {"cancel": {"order": order}}})
+
+    def vote(self, key: Key, proposal: int, *, approves: bool) -> Executed:
+        """Votes on a proposal, in place of an earlier vote."""
+        return self.execute(key, {"gov": {"vote": {"proposal": proposal, "approves": approves}}})

@@ -1,0 +1,976 @@
+"""Generated from the Rust types by `make codecs`. Do not edit."""
+
+from typing import Any, Literal, TypedDict
+
+Body = TypedDict("Body", {"module": int, "payload": bytes})
+Unsigned = TypedDict("Unsigned", {"version": int, "chain": bytes, "sender": str, "lane": int, "nonce": int, "valid_until_ms": int, "max_fee": int, "fee_payer": str | None, "signatures": int, "body": Body})
+Signed = TypedDict("Signed", {"key": bytes, "signature": bytes})
+Transaction = TypedDict("Transaction", {"unsigned": Unsigned, "signatures": list[Signed]})
+Event = TypedDict("Event", {"module": int, "topic": str, "data": bytes})
+Receipt = TypedDict("Receipt", {"id": str, "code": int, "fee": int, "events": list[Event]})
+Header = TypedDict("Header", {"sequence": int, "epoch": int, "time": int, "parent": bytes, "proposal": bytes, "count": int, "transactions": bytes, "receipts": bytes, "writes": bytes})
+FeeRule = TypedDict("FeeRule", {"asset": int, "base": int, "per_byte": int, "per_leaf": int})
+Parameters = TypedDict("Parameters", {"checkpoint_interval": int, "archive_bound": int, "max_batches": int, "max_batch_bytes": int, "fees": FeeRule})
+Checkpoint = TypedDict("Checkpoint", {"sequence": int, "epoch": int, "time": int, "block": bytes, "history": bytes, "state": bytes, "leaves": int, "validators": list[bytes], "next": tuple[int, list[bytes]] | None, "parameters": Parameters})
+VoteKind = (
+    Literal["prepare", "commit", "checkpoint"]
+)
+Vote = TypedDict("Vote", {"epoch": int, "kind": VoteKind, "view": int, "sequence": int, "digest": bytes})
+Certificate = TypedDict("Certificate", {"vote": Vote, "signers": bytes, "signatures": list[bytes]})
+CertifiedCheckpoint = TypedDict("CertifiedCheckpoint", {"checkpoint": Checkpoint, "certificate": Certificate})
+FinalReceipt = TypedDict("FinalReceipt", {"receipt": Receipt, "index": int, "in_block": list[bytes], "header": Header, "in_history": list[bytes], "checkpoint": CertifiedCheckpoint})
+KeyProof = TypedDict("KeyProof", {"beside": list[bytes], "leaf": tuple[bytes, bytes] | None})
+AccountProof = TypedDict("AccountProof", {"beside": list[bytes], "leaves": list[tuple[bytes, bytes]]})
+Account = TypedDict("Account", {"id": str, "keys": list[bytes], "threshold": int, "nonces": list[int]})
+Holding = TypedDict("Holding", {"asset": int, "balance": int, "entries": int, "head": bytes})
+Asset = TypedDict("Asset", {"name": str, "decimals": int, "issuer": str, "supply": int})
+FirstValidator = TypedDict("FirstValidator", {"key": bytes, "address": str})
+HoldState = (
+    Literal["placed", "captured", "voided", "expired"]
+)
+HoldTerms = TypedDict("HoldTerms", {"payer": str, "payee": str, "asset": int, "units": int, "until_ms": int})
+LedgerEvent_TransferFields = TypedDict("LedgerEvent_TransferFields", {"asset": int, "from": str, "to": str, "units": int})
+LedgerEvent_Transfer = TypedDict("LedgerEvent_Transfer", {"transfer": LedgerEvent_TransferFields})
+LedgerEvent_IssueFields = TypedDict("LedgerEvent_IssueFields", {"asset": int, "to": str, "units": int})
+LedgerEvent_Issue = TypedDict("LedgerEvent_Issue", {"issue": LedgerEvent_IssueFields})
+LedgerEvent_BurnFields = TypedDict("LedgerEvent_BurnFields", {"asset": int, "from": str, "units": int})
+LedgerEvent_Burn = TypedDict("LedgerEvent_Burn", {"burn": LedgerEvent_BurnFields})
+LedgerEvent_FeeFields = TypedDict("LedgerEvent_FeeFields", {"asset": int, "from": str, "units": int})
+LedgerEvent_Fee = TypedDict("LedgerEvent_Fee", {"fee": LedgerEvent_FeeFields})
+LedgerEvent_HoldFields = TypedDict("LedgerEvent_HoldFields", {"hold": int, "state": HoldState, "terms": HoldTerms})
+LedgerEvent_Hold = TypedDict("LedgerEvent_Hold", {"hold": LedgerEvent_HoldFields})
+LedgerEvent_ScheduledFields = TypedDict("LedgerEvent_ScheduledFields", {"by": str, "module": int, "at_ms": int, "height": int, "index": int})
+LedgerEvent_Scheduled = TypedDict("LedgerEvent_Scheduled", {"scheduled": LedgerEvent_ScheduledFields})
+LedgerEvent = (
+    LedgerEvent_Transfer
+    | LedgerEvent_Issue
+    | LedgerEvent_Burn
+    | LedgerEvent_Fee
+    | LedgerEvent_Hold
+    | LedgerEvent_Scheduled
+)
+Stream = TypedDict("Stream", {"module": int, "asset": int, "idle": list[bytes], "earning": int, "index": int, "pending": int, "from_ms": int, "until_ms": int})
+Share = TypedDict("Share", {"deposited": int, "index": int, "accrued": int})
+AssetTerms = TypedDict("AssetTerms", {"symbol": str, "cap": int | None, "freezable": bool})
+Hold = TypedDict("Hold", {"module": int, "terms": HoldTerms, "expiry": int})
+AssetsAct_TransferFields = TypedDict("AssetsAct_TransferFields", {"asset": int, "outputs": list[tuple[str, int]]})
+AssetsAct_Transfer = TypedDict("AssetsAct_Transfer", {"transfer": AssetsAct_TransferFields})
+AssetsAct_CreateFields = TypedDict("AssetsAct_CreateFields", {"name": str, "decimals": int})
+AssetsAct_Create = TypedDict("AssetsAct_Create", {"create": AssetsAct_CreateFields})
+AssetsAct_IssueFields = TypedDict("AssetsAct_IssueFields", {"asset": int, "to": str, "units": int})
+AssetsAct_Issue = TypedDict("AssetsAct_Issue", {"issue": AssetsAct_IssueFields})
+AssetsAct_BurnFields = TypedDict("AssetsAct_BurnFields", {"asset": int, "units": int})
+AssetsAct_Burn = TypedDict("AssetsAct_Burn", {"burn": AssetsAct_BurnFields})
+AssetsAct_ScheduleFields = TypedDict("AssetsAct_ScheduleFields", {"asset": int, "to": str, "units": int, "at_ms": int})
+AssetsAct_Schedule = TypedDict("AssetsAct_Schedule", {"schedule": AssetsAct_ScheduleFields})
+AssetsAct = (
+    AssetsAct_Transfer
+    | AssetsAct_Create
+    | AssetsAct_Issue
+    | AssetsAct_Burn
+    | AssetsAct_Schedule
+)
+AssetsAssetCreated = TypedDict("AssetsAssetCreated", {"asset": int})
+CouncilReady = TypedDict("CouncilReady", {"key": bytes, "epoch": int, "address": str, "signature": bytes})
+CouncilSupport = TypedDict("CouncilSupport", {"key": bytes, "newest": int, "signature": bytes})
+CouncilAct_MembershipFields = TypedDict("CouncilAct_MembershipFields", {"keys": list[bytes], "joining": list[CouncilReady]})
+CouncilAct_Membership = TypedDict("CouncilAct_Membership", {"membership": CouncilAct_MembershipFields})
+CouncilAct_Parameters = TypedDict("CouncilAct_Parameters", {"parameters": Parameters})
+CouncilAct_UpgradeFields = TypedDict("CouncilAct_UpgradeFields", {"protocol": int, "support": list[CouncilSupport]})
+CouncilAct_Upgrade = TypedDict("CouncilAct_Upgrade", {"upgrade": CouncilAct_UpgradeFields})
+CouncilAct_ModuleParameters = TypedDict("CouncilAct_ModuleParameters", {"module_parameters": list[tuple[str, int]]})
+CouncilAct_PermitFields = TypedDict("CouncilAct_PermitFields", {"account": str, "permitted": bool})
+CouncilAct_Permit = TypedDict("CouncilAct_Permit", {"permit": CouncilAct_PermitFields})
+CouncilAct_SpendFeesFields = TypedDict("CouncilAct_SpendFeesFields", {"asset": int, "to": str, "units": int})
+CouncilAct_SpendFees = TypedDict("CouncilAct_SpendFees", {"spend_fees": CouncilAct_SpendFeesFields})
+CouncilAct = (
+    CouncilAct_Membership
+    | CouncilAct_Parameters
+    | CouncilAct_Upgrade
+    | CouncilAct_ModuleParameters
+    | CouncilAct_Permit
+    | CouncilAct_SpendFees
+)
+DutiesAct_Address = TypedDict("DutiesAct_Address", {"address": str})
+DutiesAct_RejoinFields = TypedDict("DutiesAct_RejoinFields", {"nonce": int})
+DutiesAct_Rejoin = TypedDict("DutiesAct_Rejoin", {"rejoin": DutiesAct_RejoinFields})
+DutiesAct_Evidence = TypedDict("DutiesAct_Evidence", {"evidence": bytes})
+DutiesAct = (
+    DutiesAct_Address
+    | DutiesAct_Rejoin
+    | DutiesAct_Evidence
+)
+DutiesEquivocation = TypedDict("DutiesEquivocation", {"epoch": int, "validator": int})
+EquityIncome = TypedDict("EquityIncome", {"dividends": int, "buyback": int, "treasury": int, "claimed": int})
+EquityAllocation = (
+    Literal["financing", "community", "research", "business", "foundation", "marketing", "team", "validators"]
+)
+EquityGrant = TypedDict("EquityGrant", {"allocation": EquityAllocation, "beneficiary": str, "released": int})
+EquityBeneficiaries = TypedDict("EquityBeneficiaries", {"financing": str, "community": str, "research": str, "business": str, "marketing": str, "team": str})
+EquityCommittee = TypedDict("EquityCommittee", {"keys": list[bytes], "threshold": int})
+EquityAct_CreateFields = TypedDict("EquityAct_CreateFields", {"symbol": str, "beneficiaries": EquityBeneficiaries, "committee": EquityCommittee})
+EquityAct_Create = TypedDict("EquityAct_Create", {"create": EquityAct_CreateFields})
+EquityAct_SpendFields = TypedDict("EquityAct_SpendFields", {"asset": int, "to": str, "units": int})
+EquityAct_Spend = TypedDict("EquityAct_Spend", {"spend": EquityAct_SpendFields})
+EquityAct_SetCommittee = TypedDict("EquityAct_SetCommittee", {"set_committee": EquityCommittee})
+EquityAct = (
+    Literal["list", "claim"]
+    | EquityAct_Create
+    | EquityAct_Spend
+    | EquityAct_SetCommittee
+)
+ExchangeFeeMode = (
+    Literal["settled", "spread"]
+)
+ExchangeAct_SetRateFields = TypedDict("ExchangeAct_SetRateFields", {"merchant": str, "price": int, "valid_for_ms": int})
+ExchangeAct_SetRate = TypedDict("ExchangeAct_SetRate", {"set_rate": ExchangeAct_SetRateFields})
+ExchangeAct_SetModeFields = TypedDict("ExchangeAct_SetModeFields", {"merchant": str, "mode": ExchangeFeeMode})
+ExchangeAct_SetMode = TypedDict("ExchangeAct_SetMode", {"set_mode": ExchangeAct_SetModeFields})
+ExchangeAct_SellFields = TypedDict("ExchangeAct_SellFields", {"merchant": str, "units": int, "limit": int, "reference": str})
+ExchangeAct_Sell = TypedDict("ExchangeAct_Sell", {"sell": ExchangeAct_SellFields})
+ExchangeAct_BuyFields = TypedDict("ExchangeAct_BuyFields", {"merchant": str, "units": int, "limit": int, "reference": str})
+ExchangeAct_Buy = TypedDict("ExchangeAct_Buy", {"buy": ExchangeAct_BuyFields})
+ExchangeAct_ConvertFields = TypedDict("ExchangeAct_ConvertFields", {"from": str, "to": str, "units": int, "limit": int, "reference": str})
+ExchangeAct_Convert = TypedDict("ExchangeAct_Convert", {"convert": ExchangeAct_ConvertFields})
+ExchangeAct = (
+    ExchangeAct_SetRate
+    | ExchangeAct_SetMode
+    | ExchangeAct_Sell
+    | ExchangeAct_Buy
+    | ExchangeAct_Convert
+)
+ExchangePosted = TypedDict("ExchangePosted", {"price": int, "from_ms": int, "until_ms": int})
+ExchangeEvent_RateFields = TypedDict("ExchangeEvent_RateFields", {"asset": int, "mode": ExchangeFeeMode, "current": ExchangePosted, "next": ExchangePosted | None})
+ExchangeEvent_Rate = TypedDict("ExchangeEvent_Rate", {"rate": ExchangeEvent_RateFields})
+ExchangeEvent_SoldFields = TypedDict("ExchangeEvent_SoldFields", {"asset": int, "units": int, "point": int})
+ExchangeEvent_Sold = TypedDict("ExchangeEvent_Sold", {"sold": ExchangeEvent_SoldFields})
+ExchangeEvent_BoughtFields = TypedDict("ExchangeEvent_BoughtFields", {"asset": int, "units": int, "point": int})
+ExchangeEvent_Bought = TypedDict("ExchangeEvent_Bought", {"bought": ExchangeEvent_BoughtFields})
+ExchangeEvent = (
+    ExchangeEvent_Rate
+    | ExchangeEvent_Sold
+    | ExchangeEvent_Bought
+)
+ExchangeRate = TypedDict("ExchangeRate", {"mode": ExchangeFeeMode, "current": ExchangePosted, "next": ExchangePosted | None, "recent": list[ExchangePosted]})
+GovCandidate = TypedDict("GovCandidate", {"member": str, "key": bytes, "address": str, "stake": int, "is_retiring": bool})
+GovNodeOwner = TypedDict("GovNodeOwner", {"member": str, "stake": int})
+GovElection = TypedDict("GovElection", {"number": int, "from_ms": int, "until_ms": int, "next_ms": int, "votes": list[tuple[str, int]]})
+GovLock = TypedDict("GovLock", {"locked": int, "unlocking": int, "unlock_ms": int, "group": str})
+GovVoter = TypedDict("GovVoter", {"locked": int, "weight": int, "regrouped_ms": int})
+GovNode = TypedDict("GovNode", {"key": bytes, "address": str, "signature": bytes})
+WmallElectorate = (
+    Literal["seats", "weight"]
+)
+GovMeasure = TypedDict("GovMeasure", {"module": int, "payload": bytes})
+GovMotion = TypedDict("GovMotion", {"title": str, "text": str, "electorate": WmallElectorate, "measures": list[GovMeasure]})
+GovAct_LockFields = TypedDict("GovAct_LockFields", {"units": int})
+GovAct_Lock = TypedDict("GovAct_Lock", {"lock": GovAct_LockFields})
+GovAct_SetGroupFields = TypedDict("GovAct_SetGroupFields", {"member": str, "group": str})
+GovAct_SetGroup = TypedDict("GovAct_SetGroup", {"set_group": GovAct_SetGroupFields})
+GovAct_Stand = TypedDict("GovAct_Stand", {"stand": GovNode})
+GovAct_Follow = TypedDict("GovAct_Follow", {"follow": GovNode})
+GovAct_ElectFields = TypedDict("GovAct_ElectFields", {"candidates": list[str]})
+GovAct_Elect = TypedDict("GovAct_Elect", {"elect": GovAct_ElectFields})
+GovAct_Propose = TypedDict("GovAct_Propose", {"propose": GovMotion})
+GovAct_VoteFields = TypedDict("GovAct_VoteFields", {"proposal": int, "approves": bool})
+GovAct_Vote = TypedDict("GovAct_Vote", {"vote": GovAct_VoteFields})
+GovAct_AnswerFields = TypedDict("GovAct_AnswerFields", {"roll_call": int, "connected": list[bytes]})
+GovAct_Answer = TypedDict("GovAct_Answer", {"answer": GovAct_AnswerFields})
+GovAct = (
+    Literal["hand_over", "retire"]
+    | GovAct_Lock
+    | GovAct_SetGroup
+    | GovAct_Stand
+    | GovAct_Follow
+    | GovAct_Elect
+    | GovAct_Propose
+    | GovAct_Vote
+    | GovAct_Answer
+)
+GovEvent_ProposedFields = TypedDict("GovEvent_ProposedFields", {"proposal": int})
+GovEvent_Proposed = TypedDict("GovEvent_Proposed", {"proposed": GovEvent_ProposedFields})
+GovEvent = (
+    GovEvent_Proposed
+)
+GovStage = (
+    Literal["voting", "rejected", "passed", "executed", "failed"]
+)
+GovSeatVote = TypedDict("GovSeatVote", {"key": bytes, "approves": bool})
+GovProposal = TypedDict("GovProposal", {"id": int, "proposer": str, "motion": GovMotion, "deposit": int, "stage": GovStage, "from_ms": int, "until_ms": int, "due_ms": int, "yes": int, "no": int, "needed": int, "seats": list[GovSeatVote]})
+GovRollCall = TypedDict("GovRollCall", {"number": int, "answered": list[bytes], "seen": list[tuple[bytes, int]]})
+GovPresence = TypedDict("GovPresence", {"key": bytes, "misses": int})
+IssuersAct_CreateFields = TypedDict("IssuersAct_CreateFields", {"name": str, "decimals": int, "terms": AssetTerms})
+IssuersAct_Create = TypedDict("IssuersAct_Create", {"create": IssuersAct_CreateFields})
+IssuersAct_SetSymbolFields = TypedDict("IssuersAct_SetSymbolFields", {"asset": int, "symbol": str})
+IssuersAct_SetSymbol = TypedDict("IssuersAct_SetSymbol", {"set_symbol": IssuersAct_SetSymbolFields})
+IssuersAct_SetIssuerFields = TypedDict("IssuersAct_SetIssuerFields", {"asset": int, "issuer": str})
+IssuersAct_SetIssuer = TypedDict("IssuersAct_SetIssuer", {"set_issuer": IssuersAct_SetIssuerFields})
+IssuersAct_FreezeFields = TypedDict("IssuersAct_FreezeFields", {"asset": int, "account": str, "frozen": bool})
+IssuersAct_Freeze = TypedDict("IssuersAct_Freeze", {"freeze": IssuersAct_FreezeFields})
+IssuersAct = (
+    IssuersAct_Create
+    | IssuersAct_SetSymbol
+    | IssuersAct_SetIssuer
+    | IssuersAct_Freeze
+)
+IssuersEvent_DefinedFields = TypedDict("IssuersEvent_DefinedFields", {"asset": int, "symbol": str})
+IssuersEvent_Defined = TypedDict("IssuersEvent_Defined", {"defined": IssuersEvent_DefinedFields})
+IssuersEvent_IssuerChangedFields = TypedDict("IssuersEvent_IssuerChangedFields", {"asset": int, "issuer": str})
+IssuersEvent_IssuerChanged = TypedDict("IssuersEvent_IssuerChanged", {"issuer_changed": IssuersEvent_IssuerChangedFields})
+IssuersEvent_FrozenFields = TypedDict("IssuersEvent_FrozenFields", {"asset": int, "account": str, "frozen": bool})
+IssuersEvent_Frozen = TypedDict("IssuersEvent_Frozen", {"frozen": IssuersEvent_FrozenFields})
+IssuersEvent = (
+    IssuersEvent_Defined
+    | IssuersEvent_IssuerChanged
+    | IssuersEvent_Frozen
+)
+KeysSetKeys = TypedDict("KeysSetKeys", {"keys": list[bytes], "threshold": int})
+MarketPair = TypedDict("MarketPair", {"decimals": int, "bids": int, "asks": int, "auction_ms": int | None, "auctions": int})
+MarketSide = (
+    Literal["buy", "sell"]
+)
+MarketCommission = TypedDict("MarketCommission", {"broker": str, "bps": int})
+MarketTerms = TypedDict("MarketTerms", {"asset": int, "side": MarketSide, "units": int, "price": int, "commission": MarketCommission | None})
+MarketOrder = TypedDict("MarketOrder", {"id": int, "owner": str, "terms": MarketTerms, "until_ms": int, "firm_ms": int, "height": int, "transaction": str})
+MarketQuantity = TypedDict("MarketQuantity", {"asset": int, "units": int})
+MarketOffer = TypedDict("MarketOffer", {"subscription_limit": int, "redemption_limit": int, "floor": int, "ceiling": int})
+MarketAct_PlaceFields = TypedDict("MarketAct_PlaceFields", {"terms": MarketTerms, "valid_for_ms": int, "reference": str})
+MarketAct_Place = TypedDict("MarketAct_Place", {"place": MarketAct_PlaceFields})
+MarketAct_CancelFields = TypedDict("MarketAct_CancelFields", {"order": int})
+MarketAct_Cancel = TypedDict("MarketAct_Cancel", {"cancel": MarketAct_CancelFields})
+MarketAct_SwapFields = TypedDict("MarketAct_SwapFields", {"with": str, "give": MarketQuantity, "take": MarketQuantity, "reference": str})
+MarketAct_Swap = TypedDict("MarketAct_Swap", {"swap": MarketAct_SwapFields})
+MarketAct_TradeWithTreasuryFields = TypedDict("MarketAct_TradeWithTreasuryFields", {"side": MarketSide, "units": int, "limit": int, "reference": str})
+MarketAct_TradeWithTreasury = TypedDict("MarketAct_TradeWithTreasury", {"trade_with_treasury": MarketAct_TradeWithTreasuryFields})
+MarketAct_SetOffer = TypedDict("MarketAct_SetOffer", {"set_offer": MarketOffer})
+MarketAct = (
+    MarketAct_Place
+    | MarketAct_Cancel
+    | MarketAct_Swap
+    | MarketAct_TradeWithTreasury
+    | MarketAct_SetOffer
+)
+MarketAuction = TypedDict("MarketAuction", {"time_ms": int, "price": int, "units": int})
+MembersRole = (
+    Literal["merchant", "gateway", "market_maker", "broker", "arbiter", "holder", "community"]
+)
+MembersStatus = (
+    Literal["active", "suspended", "revoked"]
+)
+MembersMember = TypedDict("MembersMember", {"account": str, "id": int, "name": str, "roles": list[MembersRole], "status": MembersStatus, "deposit": int})
+MembersRight = (
+    Literal["till", "finance"]
+)
+MembersAct_AdmitFields = TypedDict("MembersAct_AdmitFields", {"account": str, "name": str, "roles": list[MembersRole], "deposit": int})
+MembersAct_Admit = TypedDict("MembersAct_Admit", {"admit": MembersAct_AdmitFields})
+MembersAct_SetStatusFields = TypedDict("MembersAct_SetStatusFields", {"account": str, "status": MembersStatus})
+MembersAct_SetStatus = TypedDict("MembersAct_SetStatus", {"set_status": MembersAct_SetStatusFields})
+MembersAct_DelegateFields = TypedDict("MembersAct_DelegateFields", {"account": str, "right": MembersRight, "daily_limit": int})
+MembersAct_Delegate = TypedDict("MembersAct_Delegate", {"delegate": MembersAct_DelegateFields})
+MembersAct_DismissFields = TypedDict("MembersAct_DismissFields", {"account": str})
+MembersAct_Dismiss = TypedDict("MembersAct_Dismiss", {"dismiss": MembersAct_DismissFields})
+MembersAct = (
+    MembersAct_Admit
+    | MembersAct_SetStatus
+    | MembersAct_Delegate
+    | MembersAct_Dismiss
+)
+MembersEvent_Member = TypedDict("MembersEvent_Member", {"member": MembersMember})
+MembersEvent_StaffFields = TypedDict("MembersEvent_StaffFields", {"merchant": str, "account": str, "right": MembersRight | None})
+MembersEvent_Staff = TypedDict("MembersEvent_Staff", {"staff": MembersEvent_StaffFields})
+MembersEvent = (
+    MembersEvent_Member
+    | MembersEvent_Staff
+)
+PaymentsReferenced = TypedDict("PaymentsReferenced", {"content": bytes, "transaction": str, "height": int, "hold": int | None})
+PaymentsNote = TypedDict("PaymentsNote", {"memo": str, "reference": str})
+PaymentsAct_TransferFields = TypedDict("PaymentsAct_TransferFields", {"asset": int, "to": str, "units": int, "note": PaymentsNote})
+PaymentsAct_Transfer = TypedDict("PaymentsAct_Transfer", {"transfer": PaymentsAct_TransferFields})
+PaymentsAct_IssueFields = TypedDict("PaymentsAct_IssueFields", {"asset": int, "to": str, "units": int, "note": PaymentsNote})
+PaymentsAct_Issue = TypedDict("PaymentsAct_Issue", {"issue": PaymentsAct_IssueFields})
+PaymentsAct_HoldFields = TypedDict("PaymentsAct_HoldFields", {"asset": int, "to": str, "units": int, "duration_ms": int, "note": PaymentsNote})
+PaymentsAct_Hold = TypedDict("PaymentsAct_Hold", {"hold": PaymentsAct_HoldFields})
+PaymentsAct_CaptureFields = TypedDict("PaymentsAct_CaptureFields", {"hold": int, "units": int})
+PaymentsAct_Capture = TypedDict("PaymentsAct_Capture", {"capture": PaymentsAct_CaptureFields})
+PaymentsAct_VoidFields = TypedDict("PaymentsAct_VoidFields", {"hold": int})
+PaymentsAct_Void = TypedDict("PaymentsAct_Void", {"void": PaymentsAct_VoidFields})
+PaymentsAct = (
+    PaymentsAct_Transfer
+    | PaymentsAct_Issue
+    | PaymentsAct_Hold
+    | PaymentsAct_Capture
+    | PaymentsAct_Void
+)
+PaymentsEvent_Repeated = TypedDict("PaymentsEvent_Repeated", {"repeated": PaymentsReferenced})
+PaymentsEvent = (
+    PaymentsEvent_Repeated
+)
+PointsCustomer_Account = TypedDict("PointsCustomer_Account", {"account": str})
+PointsCustomer_Member = TypedDict("PointsCustomer_Member", {"member": bytes})
+PointsCustomer = (
+    PointsCustomer_Account
+    | PointsCustomer_Member
+)
+PointsChange_AwardFields = TypedDict("PointsChange_AwardFields", {"customer": PointsCustomer, "units": int})
+PointsChange_Award = TypedDict("PointsChange_Award", {"award": PointsChange_AwardFields})
+PointsChange_ReverseFields = TypedDict("PointsChange_ReverseFields", {"sale": str, "units": int | None})
+PointsChange_Reverse = TypedDict("PointsChange_Reverse", {"reverse": PointsChange_ReverseFields})
+PointsChange_DeductFields = TypedDict("PointsChange_DeductFields", {"member": bytes, "units": int})
+PointsChange_Deduct = TypedDict("PointsChange_Deduct", {"deduct": PointsChange_DeductFields})
+PointsChange_RedeemFields = TypedDict("PointsChange_RedeemFields", {"member": bytes, "units": int})
+PointsChange_Redeem = TypedDict("PointsChange_Redeem", {"redeem": PointsChange_RedeemFields})
+PointsChange = (
+    PointsChange_Award
+    | PointsChange_Reverse
+    | PointsChange_Deduct
+    | PointsChange_Redeem
+)
+PointsEntry = TypedDict("PointsEntry", {"reference": str, "change": PointsChange})
+PointsAct_CreateFields = TypedDict("PointsAct_CreateFields", {"symbol": str, "name": str, "decimals": int, "fingerprint": bytes})
+PointsAct_Create = TypedDict("PointsAct_Create", {"create": PointsAct_CreateFields})
+PointsAct_RecordFields = TypedDict("PointsAct_RecordFields", {"merchant": str, "entries": list[PointsEntry]})
+PointsAct_Record = TypedDict("PointsAct_Record", {"record": PointsAct_RecordFields})
+PointsAct_RedeemFields = TypedDict("PointsAct_RedeemFields", {"merchant": str, "units": int, "reference": str})
+PointsAct_Redeem = TypedDict("PointsAct_Redeem", {"redeem": PointsAct_RedeemFields})
+PointsAct_OfferLinkFields = TypedDict("PointsAct_OfferLinkFields", {"merchant": str, "member": bytes, "account": str})
+PointsAct_OfferLink = TypedDict("PointsAct_OfferLink", {"offer_link": PointsAct_OfferLinkFields})
+PointsAct_AcceptLinkFields = TypedDict("PointsAct_AcceptLinkFields", {"merchant": str})
+PointsAct_AcceptLink = TypedDict("PointsAct_AcceptLink", {"accept_link": PointsAct_AcceptLinkFields})
+PointsAct_ReturnFields = TypedDict("PointsAct_ReturnFields", {"merchant": str, "units": int, "reference": str})
+PointsAct_Return = TypedDict("PointsAct_Return", {"return": PointsAct_ReturnFields})
+PointsAct = (
+    PointsAct_Create
+    | PointsAct_Record
+    | PointsAct_Redeem
+    | PointsAct_OfferLink
+    | PointsAct_AcceptLink
+    | PointsAct_Return
+)
+PointsEvent_CreatedFields = TypedDict("PointsEvent_CreatedFields", {"merchant": str, "asset": int})
+PointsEvent_Created = TypedDict("PointsEvent_Created", {"created": PointsEvent_CreatedFields})
+PointsEvent_RecordedFields = TypedDict("PointsEvent_RecordedFields", {"asset": int, "customer": PointsCustomer, "units": int, "debt": int})
+PointsEvent_Recorded = TypedDict("PointsEvent_Recorded", {"recorded": PointsEvent_RecordedFields})
+PointsEvent_RepeatedFields = TypedDict("PointsEvent_RepeatedFields", {"transaction": str, "height": int})
+PointsEvent_Repeated = TypedDict("PointsEvent_Repeated", {"repeated": PointsEvent_RepeatedFields})
+PointsEvent_LinkedFields = TypedDict("PointsEvent_LinkedFields", {"asset": int, "member": bytes, "account": str})
+PointsEvent_Linked = TypedDict("PointsEvent_Linked", {"linked": PointsEvent_LinkedFields})
+PointsEvent = (
+    PointsEvent_Created
+    | PointsEvent_Recorded
+    | PointsEvent_Repeated
+    | PointsEvent_Linked
+)
+PointsProgram = TypedDict("PointsProgram", {"merchant": str, "asset": int, "decimals": int, "fingerprint": bytes, "held": int, "debt": int})
+PointsCard = TypedDict("PointsCard", {"balance": int, "debt": int, "account": str | None, "forwarded": int, "offered": str | None})
+PointsRecorded = TypedDict("PointsRecorded", {"content": bytes, "transaction": str, "height": int, "customer": PointsCustomer, "reversible": int | None})
+RecordsRecord = TypedDict("RecordsRecord", {"topic": str, "data": bytes})
+RecordsRecorded = TypedDict("RecordsRecorded", {"transaction": str})
+ReserveListing = TypedDict("ReserveListing", {"merchant": str, "asset": int, "ceiling": int, "haircut_bps": int, "points": int, "minted": int})
+ReserveAct_OpenFields = TypedDict("ReserveAct_OpenFields", {"symbol": str})
+ReserveAct_Open = TypedDict("ReserveAct_Open", {"open": ReserveAct_OpenFields})
+ReserveAct_ListFields = TypedDict("ReserveAct_ListFields", {"merchant": str, "ceiling": int, "haircut_bps": int})
+ReserveAct_List = TypedDict("ReserveAct_List", {"list": ReserveAct_ListFields})
+ReserveAct_AttestFields = TypedDict("ReserveAct_AttestFields", {"to": str, "units": int, "reference": str})
+ReserveAct_Attest = TypedDict("ReserveAct_Attest", {"attest": ReserveAct_AttestFields})
+ReserveAct_WithdrawFields = TypedDict("ReserveAct_WithdrawFields", {"gateway": str, "units": int, "reference": str})
+ReserveAct_Withdraw = TypedDict("ReserveAct_Withdraw", {"withdraw": ReserveAct_WithdrawFields})
+ReserveAct_PayFields = TypedDict("ReserveAct_PayFields", {"withdrawal": int})
+ReserveAct_Pay = TypedDict("ReserveAct_Pay", {"pay": ReserveAct_PayFields})
+ReserveAct_DeclineFields = TypedDict("ReserveAct_DeclineFields", {"withdrawal": int})
+ReserveAct_Decline = TypedDict("ReserveAct_Decline", {"decline": ReserveAct_DeclineFields})
+ReserveAct_MintFields = TypedDict("ReserveAct_MintFields", {"merchant": str, "units": int, "limit": int, "reference": str})
+ReserveAct_Mint = TypedDict("ReserveAct_Mint", {"mint": ReserveAct_MintFields})
+ReserveAct_RedeemFields = TypedDict("ReserveAct_RedeemFields", {"merchant": str, "units": int, "limit": int, "reference": str})
+ReserveAct_Redeem = TypedDict("ReserveAct_Redeem", {"redeem": ReserveAct_RedeemFields})
+ReserveAct = (
+    ReserveAct_Open
+    | ReserveAct_List
+    | ReserveAct_Attest
+    | ReserveAct_Withdraw
+    | ReserveAct_Pay
+    | ReserveAct_Decline
+    | ReserveAct_Mint
+    | ReserveAct_Redeem
+)
+ReserveGateway = TypedDict("ReserveGateway", {"account": str, "id": int, "attested": int, "pending": int, "day": int, "today": int})
+RewardsBudget = TypedDict("RewardsBudget", {"trade": int, "storage": int})
+RewardsAttestors = TypedDict("RewardsAttestors", {"accounts": list[str], "threshold": int})
+RewardsRegistration = TypedDict("RewardsRegistration", {"disk": bytes, "account": str, "signed_ms": int, "signature": bytes})
+RewardsNodeFigures = TypedDict("RewardsNodeFigures", {"node": str, "disk": bytes, "unprotected_bytes": int, "single_bytes": int, "double_bytes": int, "passed": int, "failed": int, "availability_bps": int})
+RewardsAct_SetBudget = TypedDict("RewardsAct_SetBudget", {"set_budget": RewardsBudget})
+RewardsAct_SetAttestors = TypedDict("RewardsAct_SetAttestors", {"set_attestors": RewardsAttestors})
+RewardsAct_JoinFields = TypedDict("RewardsAct_JoinFields", {"community": str | None})
+RewardsAct_Join = TypedDict("RewardsAct_Join", {"join": RewardsAct_JoinFields})
+RewardsAct_Register = TypedDict("RewardsAct_Register", {"register": list[RewardsRegistration]})
+RewardsAct_ReportFields = TypedDict("RewardsAct_ReportFields", {"period": int, "nodes": list[RewardsNodeFigures]})
+RewardsAct_Report = TypedDict("RewardsAct_Report", {"report": RewardsAct_ReportFields})
+RewardsAct = (
+    Literal["claim"]
+    | RewardsAct_SetBudget
+    | RewardsAct_SetAttestors
+    | RewardsAct_Join
+    | RewardsAct_Register
+    | RewardsAct_Report
+)
+RewardsPeriod = TypedDict("RewardsPeriod", {"number": int, "from_ms": int, "until_ms": int, "fees": int, "trade_reward": int, "storage_reward": int, "is_unattested": bool})
+RewardsEarnings = TypedDict("RewardsEarnings", {"claimable": int, "fees": int, "period": int, "community": str | None})
+RewardsNodeReward = TypedDict("RewardsNodeReward", {"figures": RewardsNodeFigures, "account": str | None, "reward": int})
+SettlementAct_DepositFields = TypedDict("SettlementAct_DepositFields", {"merchant": str, "units": int, "reference": str})
+SettlementAct_Deposit = TypedDict("SettlementAct_Deposit", {"deposit": SettlementAct_DepositFields})
+SettlementAct_WithdrawFields = TypedDict("SettlementAct_WithdrawFields", {"merchant": str, "units": int, "reference": str})
+SettlementAct_Withdraw = TypedDict("SettlementAct_Withdraw", {"withdraw": SettlementAct_WithdrawFields})
+SettlementAct_DisputeFields = TypedDict("SettlementAct_DisputeFields", {"merchant": str, "period": int, "reason": str})
+SettlementAct_Dispute = TypedDict("SettlementAct_Dispute", {"dispute": SettlementAct_DisputeFields})
+SettlementAct_RuleFields = TypedDict("SettlementAct_RuleFields", {"merchant": str, "period": int, "refund": int, "reason": str})
+SettlementAct_Rule = TypedDict("SettlementAct_Rule", {"rule": SettlementAct_RuleFields})
+SettlementAct = (
+    SettlementAct_Deposit
+    | SettlementAct_Withdraw
+    | SettlementAct_Dispute
+    | SettlementAct_Rule
+)
+SettlementEvent_ClosedFields = TypedDict("SettlementEvent_ClosedFields", {"merchant": str, "period": int, "hash": bytes, "required": int, "cover_by_ms": int | None})
+SettlementEvent_Closed = TypedDict("SettlementEvent_Closed", {"closed": SettlementEvent_ClosedFields})
+SettlementEvent_DisputedFields = TypedDict("SettlementEvent_DisputedFields", {"merchant": str, "period": int})
+SettlementEvent_Disputed = TypedDict("SettlementEvent_Disputed", {"disputed": SettlementEvent_DisputedFields})
+SettlementEvent_PaidFields = TypedDict("SettlementEvent_PaidFields", {"merchant": str, "period": int, "payout": int, "refund": int})
+SettlementEvent_Paid = TypedDict("SettlementEvent_Paid", {"paid": SettlementEvent_PaidFields})
+SettlementEvent = (
+    SettlementEvent_Closed
+    | SettlementEvent_Disputed
+    | SettlementEvent_Paid
+)
+SettlementLineKind = (
+    Literal["points_sold", "points_bought", "fee", "deposit", "withdrawal", "payout", "refund"]
+)
+SettlementLine = TypedDict("SettlementLine", {"kind": SettlementLineKind, "count": int, "units": int})
+SettlementPeriod = TypedDict("SettlementPeriod", {"merchant": str, "name": str, "number": int, "from_ms": int, "until_ms": int, "opening": int, "closing": int, "lines": list[SettlementLine], "previous": bytes})
+SettlementDeposit = TypedDict("SettlementDeposit", {"required": int, "cover_by_ms": int | None, "withheld": int, "volumes": list[int], "fee_remainder": int, "open": SettlementPeriod})
+SettlementRuling = TypedDict("SettlementRuling", {"arbiter": str, "refund": int, "reason": str})
+SettlementStatement = TypedDict("SettlementStatement", {"period": SettlementPeriod, "hash": bytes, "pay_at_ms": int, "dispute": str | None, "ruling": SettlementRuling | None, "paid": int | None})
+Action_Assets = TypedDict("Action_Assets", {"assets": AssetsAct})
+Action_Records = TypedDict("Action_Records", {"records": RecordsRecord})
+Action_Keys = TypedDict("Action_Keys", {"keys": KeysSetKeys})
+Action_Council = TypedDict("Action_Council", {"council": CouncilAct})
+Action_Duties = TypedDict("Action_Duties", {"duties": DutiesAct})
+Action_Issuers = TypedDict("Action_Issuers", {"issuers": IssuersAct})
+Action_Payments = TypedDict("Action_Payments", {"payments": PaymentsAct})
+Action_Members = TypedDict("Action_Members", {"members": MembersAct})
+Action_Points = TypedDict("Action_Points", {"points": PointsAct})
+Action_Reserve = TypedDict("Action_Reserve", {"reserve": ReserveAct})
+Action_Exchange = TypedDict("Action_Exchange", {"exchange": ExchangeAct})
+Action_Settlement = TypedDict("Action_Settlement", {"settlement": SettlementAct})
+Action_Equity = TypedDict("Action_Equity", {"equity": EquityAct})
+Action_Rewards = TypedDict("Action_Rewards", {"rewards": RewardsAct})
+Action_Market = TypedDict("Action_Market", {"market": MarketAct})
+Action_Gov = TypedDict("Action_Gov", {"gov": GovAct})
+Action = (
+    Action_Assets
+    | Action_Records
+    | Action_Keys
+    | Action_Council
+    | Action_Duties
+    | Action_Issuers
+    | Action_Payments
+    | Action_Members
+    | Action_Points
+    | Action_Reserve
+    | Action_Exchange
+    | Action_Settlement
+    | Action_Equity
+    | Action_Rewards
+    | Action_Market
+    | Action_Gov
+)
+DecodedEvent_Ledger = TypedDict("DecodedEvent_Ledger", {"ledger": LedgerEvent})
+DecodedEvent_Assets = TypedDict("DecodedEvent_Assets", {"assets": AssetsAssetCreated})
+DecodedEvent_Records = TypedDict("DecodedEvent_Records", {"records": RecordsRecorded})
+DecodedEvent_Duties = TypedDict("DecodedEvent_Duties", {"duties": DutiesEquivocation})
+DecodedEvent_Issuers = TypedDict("DecodedEvent_Issuers", {"issuers": IssuersEvent})
+DecodedEvent_Payments = TypedDict("DecodedEvent_Payments", {"payments": PaymentsEvent})
+DecodedEvent_Members = TypedDict("DecodedEvent_Members", {"members": MembersEvent})
+DecodedEvent_Points = TypedDict("DecodedEvent_Points", {"points": PointsEvent})
+DecodedEvent_Exchange = TypedDict("DecodedEvent_Exchange", {"exchange": ExchangeEvent})
+DecodedEvent_Settlement = TypedDict("DecodedEvent_Settlement", {"settlement": SettlementEvent})
+DecodedEvent_Gov = TypedDict("DecodedEvent_Gov", {"gov": GovEvent})
+DecodedEvent = (
+    DecodedEvent_Ledger
+    | DecodedEvent_Assets
+    | DecodedEvent_Records
+    | DecodedEvent_Duties
+    | DecodedEvent_Issuers
+    | DecodedEvent_Payments
+    | DecodedEvent_Members
+    | DecodedEvent_Points
+    | DecodedEvent_Exchange
+    | DecodedEvent_Settlement
+    | DecodedEvent_Gov
+)
+
+LAYOUTS: dict[str, list[Any]] = {
+    "Body": ["struct", {"module": "u16", "payload": "bytes"}],
+    "Unsigned": ["struct", {"version": "u8", "chain": ["fixed", 32], "sender": "account", "lane": "u8", "nonce": "u64", "valid_until_ms": "u64", "max_fee": "u64", "fee_payer": ["option", "account"], "signatures": "u8", "body": "Body"}],
+    "Signed": ["struct", {"key": ["fixed", 32], "signature": ["fixed", 64]}],
+    "Transaction": ["struct", {"unsigned": "Unsigned", "signatures": ["list", "Signed"]}],
+    "Event": ["struct", {"module": "u16", "topic": "string", "data": "bytes"}],
+    "Receipt": ["struct", {"id": "id", "code": "u16", "fee": "u64", "events": ["list", "Event"]}],
+    "Header": ["struct", {"sequence": "u64", "epoch": "u64", "time": "u64", "parent": ["fixed", 32], "proposal": ["fixed", 32], "count": "u32", "transactions": ["fixed", 32], "receipts": ["fixed", 32], "writes": ["fixed", 32]}],
+    "FeeRule": ["struct", {"asset": "u32", "base": "u64", "per_byte": "u64", "per_leaf": "u64"}],
+    "Parameters": ["struct", {"checkpoint_interval": "u64", "archive_bound": "u64", "max_batches": "u32", "max_batch_bytes": "u32", "fees": "FeeRule"}],
+    "Checkpoint": ["struct", {"sequence": "u64", "epoch": "u64", "time": "u64", "block": ["fixed", 32], "history": ["fixed", 32], "state": ["fixed", 32], "leaves": "u64", "validators": ["list", ["fixed", 32]], "next": ["option", ["tuple", ["u64", ["list", ["fixed", 32]]]]], "parameters": "Parameters"}],
+    "VoteKind": ["enum", {
+        "prepare": "unit",
+        "commit": "unit",
+        "checkpoint": "unit",
+    }],
+    "Vote": ["struct", {"epoch": "u64", "kind": "VoteKind", "view": "u64", "sequence": "u64", "digest": ["fixed", 32]}],
+    "Certificate": ["struct", {"vote": "Vote", "signers": "bytes", "signatures": ["list", ["fixed", 64]]}],
+    "CertifiedCheckpoint": ["struct", {"checkpoint": "Checkpoint", "certificate": "Certificate"}],
+    "FinalReceipt": ["struct", {"receipt": "Receipt", "index": "u32", "in_block": ["list", ["fixed", 32]], "header": "Header", "in_history": ["list", ["fixed", 32]], "checkpoint": "CertifiedCheckpoint"}],
+    "KeyProof": ["struct", {"beside": ["list", ["fixed", 32]], "leaf": ["option", ["tuple", [["fixed", 32], "bytes"]]]}],
+    "AccountProof": ["struct", {"beside": ["list", ["fixed", 32]], "leaves": ["list", ["tuple", [["fixed", 32], "bytes"]]]}],
+    "Account": ["struct", {"id": "account", "keys": ["list", ["fixed", 32]], "threshold": "u8", "nonces": ["array", "u64", 16]}],
+    "Holding": ["struct", {"asset": "u32", "balance": "u64", "entries": "u64", "head": ["fixed", 32]}],
+    "Asset": ["struct", {"name": "string", "decimals": "u8", "issuer": "account", "supply": "u64"}],
+    "FirstValidator": ["struct", {"key": ["fixed", 32], "address": "string"}],
+    "HoldState": ["enum", {
+        "placed": "unit",
+        "captured": "unit",
+        "voided": "unit",
+        "expired": "unit",
+    }],
+    "HoldTerms": ["struct", {"payer": "account", "payee": "account", "asset": "u32", "units": "u64", "until_ms": "u64"}],
+    "LedgerEvent": ["enum", {
+        "transfer": ["struct", {"asset": "u32", "from": "account", "to": "account", "units": "u64"}],
+        "issue": ["struct", {"asset": "u32", "to": "account", "units": "u64"}],
+        "burn": ["struct", {"asset": "u32", "from": "account", "units": "u64"}],
+        "fee": ["struct", {"asset": "u32", "from": "account", "units": "u64"}],
+        "hold": ["struct", {"hold": "u64", "state": "HoldState", "terms": "HoldTerms"}],
+        "scheduled": ["struct", {"by": "id", "module": "u16", "at_ms": "u64", "height": "u64", "index": "u32"}],
+    }],
+    "Stream": ["struct", {"module": "u16", "asset": "u32", "idle": ["list", ["fixed", 16]], "earning": "u64", "index": "u128", "pending": "u64", "from_ms": "u64", "until_ms": "u64"}],
+    "Share": ["struct", {"deposited": "u64", "index": "u128", "accrued": "u128"}],
+    "AssetTerms": ["struct", {"symbol": "string", "cap": ["option", "u64"], "freezable": "bool"}],
+    "Hold": ["struct", {"module": "u16", "terms": "HoldTerms", "expiry": "u128"}],
+    "AssetsAct": ["enum", {
+        "transfer": ["struct", {"asset": "u32", "outputs": ["list", ["tuple", ["account", "u64"]]]}],
+        "create": ["struct", {"name": "string", "decimals": "u8"}],
+        "issue": ["struct", {"asset": "u32", "to": "account", "units": "u64"}],
+        "burn": ["struct", {"asset": "u32", "units": "u64"}],
+        "schedule": ["struct", {"asset": "u32", "to": "account", "units": "u64", "at_ms": "u64"}],
+    }],
+    "AssetsAssetCreated": ["struct", {"asset": "u32"}],
+    "CouncilReady": ["struct", {"key": ["fixed", 32], "epoch": "u64", "address": "string", "signature": ["fixed", 64]}],
+    "CouncilSupport": ["struct", {"key": ["fixed", 32], "newest": "u16", "signature": ["fixed", 64]}],
+    "CouncilAct": ["enum", {
+        "membership": ["struct", {"keys": ["list", ["fixed", 32]], "joining": ["list", "CouncilReady"]}],
+        "parameters": "Parameters",
+        "upgrade": ["struct", {"protocol": "u16", "support": ["list", "CouncilSupport"]}],
+        "module_parameters": ["list", ["tuple", ["string", "u64"]]],
+        "permit": ["struct", {"account": "account", "permitted": "bool"}],
+        "spend_fees": ["struct", {"asset": "u32", "to": "account", "units": "u64"}],
+    }],
+    "DutiesAct": ["enum", {
+        "address": "string",
+        "rejoin": ["struct", {"nonce": "u64"}],
+        "evidence": "bytes",
+    }],
+    "DutiesEquivocation": ["struct", {"epoch": "u64", "validator": "u16"}],
+    "EquityIncome": ["struct", {"dividends": "u64", "buyback": "u64", "treasury": "u64", "claimed": "u64"}],
+    "EquityAllocation": ["enum", {
+        "financing": "unit",
+        "community": "unit",
+        "research": "unit",
+        "business": "unit",
+        "foundation": "unit",
+        "marketing": "unit",
+        "team": "unit",
+        "validators": "unit",
+    }],
+    "EquityGrant": ["struct", {"allocation": "EquityAllocation", "beneficiary": "account", "released": "u64"}],
+    "EquityBeneficiaries": ["struct", {"financing": "account", "community": "account", "research": "account", "business": "account", "marketing": "account", "team": "account"}],
+    "EquityCommittee": ["struct", {"keys": ["list", ["fixed", 32]], "threshold": "u8"}],
+    "EquityAct": ["enum", {
+        "create": ["struct", {"symbol": "string", "beneficiaries": "EquityBeneficiaries", "committee": "EquityCommittee"}],
+        "list": "unit",
+        "claim": "unit",
+        "spend": ["struct", {"asset": "u32", "to": "account", "units": "u64"}],
+        "set_committee": "EquityCommittee",
+    }],
+    "ExchangeFeeMode": ["enum", {
+        "settled": "unit",
+        "spread": "unit",
+    }],
+    "ExchangeAct": ["enum", {
+        "set_rate": ["struct", {"merchant": "account", "price": "u64", "valid_for_ms": "u64"}],
+        "set_mode": ["struct", {"merchant": "account", "mode": "ExchangeFeeMode"}],
+        "sell": ["struct", {"merchant": "account", "units": "u64", "limit": "u64", "reference": "string"}],
+        "buy": ["struct", {"merchant": "account", "units": "u64", "limit": "u64", "reference": "string"}],
+        "convert": ["struct", {"from": "account", "to": "account", "units": "u64", "limit": "u64", "reference": "string"}],
+    }],
+    "ExchangePosted": ["struct", {"price": "u64", "from_ms": "u64", "until_ms": "u64"}],
+    "ExchangeEvent": ["enum", {
+        "rate": ["struct", {"asset": "u32", "mode": "ExchangeFeeMode", "current": "ExchangePosted", "next": ["option", "ExchangePosted"]}],
+        "sold": ["struct", {"asset": "u32", "units": "u64", "point": "u64"}],
+        "bought": ["struct", {"asset": "u32", "units": "u64", "point": "u64"}],
+    }],
+    "ExchangeRate": ["struct", {"mode": "ExchangeFeeMode", "current": "ExchangePosted", "next": ["option", "ExchangePosted"], "recent": ["list", "ExchangePosted"]}],
+    "GovCandidate": ["struct", {"member": "account", "key": ["fixed", 32], "address": "string", "stake": "u64", "is_retiring": "bool"}],
+    "GovNodeOwner": ["struct", {"member": "account", "stake": "u64"}],
+    "GovElection": ["struct", {"number": "u32", "from_ms": "u64", "until_ms": "u64", "next_ms": "u64", "votes": ["list", ["tuple", ["account", "u64"]]]}],
+    "GovLock": ["struct", {"locked": "u64", "unlocking": "u64", "unlock_ms": "u64", "group": "string"}],
+    "GovVoter": ["struct", {"locked": "u64", "weight": "u64", "regrouped_ms": "u64"}],
+    "GovNode": ["struct", {"key": ["fixed", 32], "address": "string", "signature": ["fixed", 64]}],
+    "WmallElectorate": ["enum", {
+        "seats": "unit",
+        "weight": "unit",
+    }],
+    "GovMeasure": ["struct", {"module": "u16", "payload": "bytes"}],
+    "GovMotion": ["struct", {"title": "string", "text": "string", "electorate": "WmallElectorate", "measures": ["list", "GovMeasure"]}],
+    "GovAct": ["enum", {
+        "hand_over": "unit",
+        "lock": ["struct", {"units": "u64"}],
+        "set_group": ["struct", {"member": "account", "group": "string"}],
+        "stand": "GovNode",
+        "retire": "unit",
+        "follow": "GovNode",
+        "elect": ["struct", {"candidates": ["list", "account"]}],
+        "propose": "GovMotion",
+        "vote": ["struct", {"proposal": "u64", "approves": "bool"}],
+        "answer": ["struct", {"roll_call": "u64", "connected": ["list", ["fixed", 32]]}],
+    }],
+    "GovEvent": ["enum", {
+        "proposed": ["struct", {"proposal": "u64"}],
+    }],
+    "GovStage": ["enum", {
+        "voting": "unit",
+        "rejected": "unit",
+        "passed": "unit",
+        "executed": "unit",
+        "failed": "unit",
+    }],
+    "GovSeatVote": ["struct", {"key": ["fixed", 32], "approves": "bool"}],
+    "GovProposal": ["struct", {"id": "u64", "proposer": "account", "motion": "GovMotion", "deposit": "u64", "stage": "GovStage", "from_ms": "u64", "until_ms": "u64", "due_ms": "u64", "yes": "u64", "no": "u64", "needed": "u64", "seats": ["list", "GovSeatVote"]}],
+    "GovRollCall": ["struct", {"number": "u64", "answered": ["list", ["fixed", 32]], "seen": ["list", ["tuple", [["fixed", 32], "u16"]]]}],
+    "GovPresence": ["struct", {"key": ["fixed", 32], "misses": "u32"}],
+    "IssuersAct": ["enum", {
+        "create": ["struct", {"name": "string", "decimals": "u8", "terms": "AssetTerms"}],
+        "set_symbol": ["struct", {"asset": "u32", "symbol": "string"}],
+        "set_issuer": ["struct", {"asset": "u32", "issuer": "account"}],
+        "freeze": ["struct", {"asset": "u32", "account": "account", "frozen": "bool"}],
+    }],
+    "IssuersEvent": ["enum", {
+        "defined": ["struct", {"asset": "u32", "symbol": "string"}],
+        "issuer_changed": ["struct", {"asset": "u32", "issuer": "account"}],
+        "frozen": ["struct", {"asset": "u32", "account": "account", "frozen": "bool"}],
+    }],
+    "KeysSetKeys": ["struct", {"keys": ["list", ["fixed", 32]], "threshold": "u8"}],
+    "MarketPair": ["struct", {"decimals": "u8", "bids": "u16", "asks": "u16", "auction_ms": ["option", "u64"], "auctions": "u64"}],
+    "MarketSide": ["enum", {
+        "buy": "unit",
+        "sell": "unit",
+    }],
+    "MarketCommission": ["struct", {"broker": "account", "bps": "u16"}],
+    "MarketTerms": ["struct", {"asset": "u32", "side": "MarketSide", "units": "u64", "price": "u64", "commission": ["option", "MarketCommission"]}],
+    "MarketOrder": ["struct", {"id": "u64", "owner": "account", "terms": "MarketTerms", "until_ms": "u64", "firm_ms": "u64", "height": "u64", "transaction": "id"}],
+    "MarketQuantity": ["struct", {"asset": "u32", "units": "u64"}],
+    "MarketOffer": ["struct", {"subscription_limit": "u64", "redemption_limit": "u64", "floor": "u64", "ceiling": "u64"}],
+    "MarketAct": ["enum", {
+        "place": ["struct", {"terms": "MarketTerms", "valid_for_ms": "u64", "reference": "string"}],
+        "cancel": ["struct", {"order": "u64"}],
+        "swap": ["struct", {"with": "account", "give": "MarketQuantity", "take": "MarketQuantity", "reference": "string"}],
+        "trade_with_treasury": ["struct", {"side": "MarketSide", "units": "u64", "limit": "u64", "reference": "string"}],
+        "set_offer": "MarketOffer",
+    }],
+    "MarketAuction": ["struct", {"time_ms": "u64", "price": "u64", "units": "u64"}],
+    "MembersRole": ["enum", {
+        "merchant": "unit",
+        "gateway": "unit",
+        "market_maker": "unit",
+        "broker": "unit",
+        "arbiter": "unit",
+        "holder": "unit",
+        "community": "unit",
+    }],
+    "MembersStatus": ["enum", {
+        "active": "unit",
+        "suspended": "unit",
+        "revoked": "unit",
+    }],
+    "MembersMember": ["struct", {"account": "account", "id": "u32", "name": "string", "roles": ["list", "MembersRole"], "status": "MembersStatus", "deposit": "u64"}],
+    "MembersRight": ["enum", {
+        "till": "unit",
+        "finance": "unit",
+    }],
+    "MembersAct": ["enum", {
+        "admit": ["struct", {"account": "account", "name": "string", "roles": ["list", "MembersRole"], "deposit": "u64"}],
+        "set_status": ["struct", {"account": "account", "status": "MembersStatus"}],
+        "delegate": ["struct", {"account": "account", "right": "MembersRight", "daily_limit": "u64"}],
+        "dismiss": ["struct", {"account": "account"}],
+    }],
+    "MembersEvent": ["enum", {
+        "member": "MembersMember",
+        "staff": ["struct", {"merchant": "account", "account": "account", "right": ["option", "MembersRight"]}],
+    }],
+    "PaymentsReferenced": ["struct", {"content": ["fixed", 32], "transaction": "id", "height": "u64", "hold": ["option", "u64"]}],
+    "PaymentsNote": ["struct", {"memo": "string", "reference": "string"}],
+    "PaymentsAct": ["enum", {
+        "transfer": ["struct", {"asset": "u32", "to": "account", "units": "u64", "note": "PaymentsNote"}],
+        "issue": ["struct", {"asset": "u32", "to": "account", "units": "u64", "note": "PaymentsNote"}],
+        "hold": ["struct", {"asset": "u32", "to": "account", "units": "u64", "duration_ms": "u64", "note": "PaymentsNote"}],
+        "capture": ["struct", {"hold": "u64", "units": "u64"}],
+        "void": ["struct", {"hold": "u64"}],
+    }],
+    "PaymentsEvent": ["enum", {
+        "repeated": "PaymentsReferenced",
+    }],
+    "PointsCustomer": ["enum", {
+        "account": "account",
+        "member": ["fixed", 16],
+    }],
+    "PointsChange": ["enum", {
+        "award": ["struct", {"customer": "PointsCustomer", "units": "u64"}],
+        "reverse": ["struct", {"sale": "string", "units": ["option", "u64"]}],
+        "deduct": ["struct", {"member": ["fixed", 16], "units": "u64"}],
+        "redeem": ["struct", {"member": ["fixed", 16], "units": "u64"}],
+    }],
+    "PointsEntry": ["struct", {"reference": "string", "change": "PointsChange"}],
+    "PointsAct": ["enum", {
+        "create": ["struct", {"symbol": "string", "name": "string", "decimals": "u8", "fingerprint": ["fixed", 32]}],
+        "record": ["struct", {"merchant": "account", "entries": ["list", "PointsEntry"]}],
+        "redeem": ["struct", {"merchant": "account", "units": "u64", "reference": "string"}],
+        "offer_link": ["struct", {"merchant": "account", "member": ["fixed", 16], "account": "account"}],
+        "accept_link": ["struct", {"merchant": "account"}],
+        "return": ["struct", {"merchant": "account", "units": "u64", "reference": "string"}],
+    }],
+    "PointsEvent": ["enum", {
+        "created": ["struct", {"merchant": "account", "asset": "u32"}],
+        "recorded": ["struct", {"asset": "u32", "customer": "PointsCustomer", "units": "u64", "debt": "u64"}],
+        "repeated": ["struct", {"transaction": "id", "height": "u64"}],
+        "linked": ["struct", {"asset": "u32", "member": ["fixed", 16], "account": "account"}],
+    }],
+    "PointsProgram": ["struct", {"merchant": "account", "asset": "u32", "decimals": "u8", "fingerprint": ["fixed", 32], "held": "u64", "debt": "u64"}],
+    "PointsCard": ["struct", {"balance": "u64", "debt": "u64", "account": ["option", "account"], "forwarded": "u64", "offered": ["option", "account"]}],
+    "PointsRecorded": ["struct", {"content": ["fixed", 32], "transaction": "id", "height": "u64", "customer": "PointsCustomer", "reversible": ["option", "u64"]}],
+    "RecordsRecord": ["struct", {"topic": "string", "data": "bytes"}],
+    "RecordsRecorded": ["struct", {"transaction": "id"}],
+    "ReserveListing": ["struct", {"merchant": "account", "asset": "u32", "ceiling": "u64", "haircut_bps": "u16", "points": "u64", "minted": "u64"}],
+    "ReserveAct": ["enum", {
+        "open": ["struct", {"symbol": "string"}],
+        "list": ["struct", {"merchant": "account", "ceiling": "u64", "haircut_bps": "u16"}],
+        "attest": ["struct", {"to": "account", "units": "u64", "reference": "string"}],
+        "withdraw": ["struct", {"gateway": "account", "units": "u64", "reference": "string"}],
+        "pay": ["struct", {"withdrawal": "u64"}],
+        "decline": ["struct", {"withdrawal": "u64"}],
+        "mint": ["struct", {"merchant": "account", "units": "u64", "limit": "u64", "reference": "string"}],
+        "redeem": ["struct", {"merchant": "account", "units": "u64", "limit": "u64", "reference": "string"}],
+    }],
+    "ReserveGateway": ["struct", {"account": "account", "id": "u32", "attested": "u64", "pending": "u64", "day": "u64", "today": "u64"}],
+    "RewardsBudget": ["struct", {"trade": "u64", "storage": "u64"}],
+    "RewardsAttestors": ["struct", {"accounts": ["list", "account"], "threshold": "u8"}],
+    "RewardsRegistration": ["struct", {"disk": ["fixed", 32], "account": "account", "signed_ms": "u64", "signature": ["fixed", 64]}],
+    "RewardsNodeFigures": ["struct", {"node": "string", "disk": ["fixed", 32], "unprotected_bytes": "u64", "single_bytes": "u64", "double_bytes": "u64", "passed": "u32", "failed": "u32", "availability_bps": "u16"}],
+    "RewardsAct": ["enum", {
+        "set_budget": "RewardsBudget",
+        "set_attestors": "RewardsAttestors",
+        "join": ["struct", {"community": ["option", "account"]}],
+        "register": ["list", "RewardsRegistration"],
+        "report": ["struct", {"period": "u32", "nodes": ["list", "RewardsNodeFigures"]}],
+        "claim": "unit",
+    }],
+    "RewardsPeriod": ["struct", {"number": "u32", "from_ms": "u64", "until_ms": "u64", "fees": "u64", "trade_reward": "u64", "storage_reward": "u64", "is_unattested": "bool"}],
+    "RewardsEarnings": ["struct", {"claimable": "u64", "fees": "u64", "period": "u32", "community": ["option", "account"]}],
+    "RewardsNodeReward": ["struct", {"figures": "RewardsNodeFigures", "account": ["option", "account"], "reward": "u64"}],
+    "SettlementAct": ["enum", {
+        "deposit": ["struct", {"merchant": "account", "units": "u64", "reference": "string"}],
+        "withdraw": ["struct", {"merchant": "account", "units": "u64", "reference": "string"}],
+        "dispute": ["struct", {"merchant": "account", "period": "u32", "reason": "string"}],
+        "rule": ["struct", {"merchant": "account", "period": "u32", "refund": "u64", "reason": "string"}],
+    }],
+    "SettlementEvent": ["enum", {
+        "closed": ["struct", {"merchant": "account", "period": "u32", "hash": ["fixed", 32], "required": "u64", "cover_by_ms": ["option", "u64"]}],
+        "disputed": ["struct", {"merchant": "account", "period": "u32"}],
+        "paid": ["struct", {"merchant": "account", "period": "u32", "payout": "u64", "refund": "u64"}],
+    }],
+    "SettlementLineKind": ["enum", {
+        "points_sold": "unit",
+        "points_bought": "unit",
+        "fee": "unit",
+        "deposit": "unit",
+        "withdrawal": "unit",
+        "payout": "unit",
+        "refund": "unit",
+    }],
+    "SettlementLine": ["struct", {"kind": "SettlementLineKind", "count": "u64", "units": "u64"}],
+    "SettlementPeriod": ["struct", {"merchant": "account", "name": "string", "number": "u32", "from_ms": "u64", "until_ms": "u64", "opening": "u64", "closing": "u64", "lines": ["list", "SettlementLine"], "previous": ["fixed", 32]}],
+    "SettlementDeposit": ["struct", {"required": "u64", "cover_by_ms": ["option", "u64"], "withheld": "u64", "volumes": ["array", "u64", 3], "fee_remainder": "u64", "open": "SettlementPeriod"}],
+    "SettlementRuling": ["struct", {"arbiter": "account", "refund": "u64", "reason": "string"}],
+    "SettlementStatement": ["struct", {"period": "SettlementPeriod", "hash": ["fixed", 32], "pay_at_ms": "u64", "dispute": ["option", "string"], "ruling": ["option", "SettlementRuling"], "paid": ["option", "u64"]}],
+}
+
+# The number of each module, and the layouts of its actions and events.
+MODULES: dict[str, tuple[int, Any, Any]] = {
+    "ledger": (0, ["enum", {}], "LedgerEvent"),
+    "assets": (1, "AssetsAct", "AssetsAssetCreated"),
+    "records": (2, "RecordsRecord", "RecordsRecorded"),
+    "keys": (3, "KeysSetKeys", "unit"),
+    "council": (4, "CouncilAct", "unit"),
+    "duties": (5, "DutiesAct", "DutiesEquivocation"),
+    "issuers": (6, "IssuersAct", "IssuersEvent"),
+    "payments": (7, "PaymentsAct", "PaymentsEvent"),
+    "members": (8, "MembersAct", "MembersEvent"),
+    "points": (9, "PointsAct", "PointsEvent"),
+    "reserve": (10, "ReserveAct", "unit"),
+    "exchange": (11, "ExchangeAct", "ExchangeEvent"),
+    "settlement": (12, "SettlementAct", "SettlementEvent"),
+    "equity": (13, "EquityAct", "unit"),
+    "rewards": (14, "RewardsAct", "unit"),
+    "market": (15, "MarketAct", "unit"),
+    "gov": (16, "GovAct", "GovEvent"),
+}
+
+# The module and name of each table, and the layouts of its keys and values.
+TABLES: dict[str, tuple[int, str, Any, Any]] = {
+    "ledger.stream": (0, "stream", "unit", "Stream"),
+    "ledger.shares": (0, "shares", ["fixed", 16], "Share"),
+    "ledger.asset-terms": (0, "asset-terms", "u32", "AssetTerms"),
+    "ledger.symbols": (0, "symbols", "string", "u32"),
+    "ledger.frozen": (0, "frozen", ["tuple", ["u32", ["fixed", 16]]], "unit"),
+    "ledger.holds": (0, "holds", "position", "Hold"),
+    "ledger.permits": (0, "permits", "account", "unit"),
+    "equity.income": (13, "income", "unit", "EquityIncome"),
+    "equity.grants": (13, "grants", "unit", ["list", "EquityGrant"]),
+    "exchange.rates": (11, "rates", "account", "ExchangeRate"),
+    "gov.candidates": (16, "candidates", "unit", ["list", "GovCandidate"]),
+    "gov.nodes": (16, "nodes", ["fixed", 32], "GovNodeOwner"),
+    "gov.offenders": (16, "offenders", ["fixed", 32], "unit"),
+    "gov.election": (16, "election", "unit", "GovElection"),
+    "gov.ranking": (16, "ranking", "unit", ["list", "account"]),
+    "gov.locks": (16, "locks", "account", "GovLock"),
+    "gov.voters": (16, "voters", "account", "GovVoter"),
+    "gov.proposals": (16, "proposals", "position", "GovProposal"),
+    "gov.roll-call": (16, "roll-call", "unit", "GovRollCall"),
+    "gov.presence": (16, "presence", "unit", ["list", "GovPresence"]),
+    "market.pairs": (15, "pairs", "u32", "MarketPair"),
+    "market.orders": (15, "orders", "position", "MarketOrder"),
+    "market.auctions": (15, "auctions", "position", "MarketAuction"),
+    "market.offer": (15, "offer", "unit", "MarketOffer"),
+    "members.members": (8, "members", "account", "MembersMember"),
+    "payments.references": (7, "references", ["tuple", ["account", "string"]], "PaymentsReferenced"),
+    "reserve.point": (10, "point", "unit", "u32"),
+    "points.programs": (9, "programs", "account", "PointsProgram"),
+    "points.merchants": (9, "merchants", "position", "account"),
+    "points.cards": (9, "cards", "position", "PointsCard"),
+    "points.entries": (9, "entries", ["tuple", ["account", "string"]], "PointsRecorded"),
+    "reserve.basket": (10, "basket", "position", "ReserveListing"),
+    "reserve.gateways": (10, "gateways", "position", "ReserveGateway"),
+    "rewards.budget": (14, "budget", "unit", "RewardsBudget"),
+    "rewards.open-period": (14, "open-period", "unit", "RewardsPeriod"),
+    "rewards.periods": (14, "periods", "position", "RewardsPeriod"),
+    "rewards.earnings": (14, "earnings", "account", "RewardsEarnings"),
+    "rewards.attestors": (14, "attestors", "unit", "RewardsAttestors"),
+    "rewards.payouts": (14, "payouts", ["fixed", 32], ["tuple", ["account", "u64"]]),
+    "rewards.node-rewards": (14, "node-rewards", "position", ["list", "RewardsNodeReward"]),
+    "settlement.deposits": (12, "deposits", "position", "SettlementDeposit"),
+    "settlement.statements": (12, "statements", "position", "SettlementStatement"),
+    "equity.wmall": (13, "wmall", "unit", "u32"),
+    "equity.listed": (13, "listed", "unit", "u64"),
+    "gov.handed-over": (16, "handed-over", "unit", "u64"),
+}
+
+# The error code and the meaning of each result code.
+RESULT_CODES: dict[int, tuple[str, str]] = {
+    1: ("no_effect", "the fee exceeds the transaction's limit or the payer's balance"),
+    2: ("no_effect", "the transaction needs more work than the limit allows; split it"),
+    3: ("no_effect", "the module may not use this account, table or operation"),
+    4: ("no_effect", "the id is reserved, and cannot be an account"),
+    5: ("no_effect", "the asset's issuer has frozen the paying account"),
+    6: ("no_effect", "the supply would exceed the asset's cap"),
+    7: ("no_effect", "on this chain, adding accounts, assets or records needs a fee, a permitted sponsor, or the council's permission (`wmall chain council permit`)"),
+    8: ("no_effect", "there is no such hold; it may have been captured or voided, or have expired"),
+    9: ("no_effect", "a symbol has 2 to 12 capital letters and digits, and starts with a letter"),
+    10: ("no_effect", "another asset has this symbol"),
+    16: ("no_effect", "the chain has no such module"),
+    17: ("no_effect", "the payload is malformed"),
+    18: ("no_effect", "a value is zero, empty or out of range"),
+    19: ("no_effect", "there is no such asset"),
+    20: ("no_effect", "insufficient balance"),
+    21: ("no_effect", "a balance or a supply would overflow"),
+    22: ("no_effect", "only the asset's issuer may do this"),
+    23: ("no_effect", "the keys or their threshold are invalid"),
+    24: ("no_effect", "only the council may do this"),
+    25: ("no_effect", "only a validator may do this"),
+    26: ("no_effect", "a joining validator's readiness statement is missing, invalid or too old"),
+    27: ("no_effect", "another change of the validators is pending until the next epoch"),
+    28: ("no_effect", "the evidence is invalid or too old"),
+    29: ("no_effect", "a validator rejoined less than ten minutes ago"),
+    400: ("no_effect", "not every validator has announced the next protocol version"),
+    600: ("no_effect", "the asset was not created with the option to freeze accounts"),
+    601: ("no_effect", "the asset already has a symbol, which cannot be changed"),
+    700: ("reference_used", "the sender has already used this reference for a different payment"),
+    701: ("no_effect", "only the hold's payee may do this"),
+    800: ("no_effect", "the account is not a member; staff must name their merchant"),
+    801: ("no_effect", "the member does not have the role that this action needs"),
+    802: ("no_effect", "the council has suspended or revoked the member"),
+    803: ("no_effect", "only the merchant, or its staff with the necessary right, may do this"),
+    804: ("daily_limit", "this exceeds the staff key's daily limit; the merchant can raise it"),
+    900: ("no_effect", "the merchant has not created its points (`wmall points create`)"),
+    901: ("no_effect", "the merchant already has its points"),
+    902: ("reference_used", "the merchant has used this reference for a different entry"),
+    903: ("no_effect", "the merchant has no award with this reference"),
+    904: ("no_effect", "this would reverse more points than the sale awarded"),
+    905: ("no_effect", "the member number has too few points; a linked wallet must return them first"),
+    906: ("no_effect", "the merchant has not offered or linked a member number to this account"),
+    1000: ("no_effect", "the council has not created POINT yet (`wmall reserve open`)"),
+    1001: ("no_effect", "POINT already exists"),
+    1002: ("no_effect", "this exceeds the gateway's limit per deposit or per day (reserve.max_deposit, reserve.daily_limit)"),
+    1003: ("no_effect", "the gateway has not attested that much money; withdraw less, or choose another gateway"),
+    1004: ("no_effect", "the gateway has no such open withdrawal; it may have been decided, or have expired"),
+    1005: ("no_effect", "the council has not listed these points in the basket"),
+    1006: ("no_effect", "this would mint more POINT against these points than their ceiling allows"),
+    1007: ("no_effect", "these points in the basket are worth less than the POINT minted against them"),
+    1008: ("no_effect", "the basket has too few of these points"),
+    1100: ("no_effect", "the merchant has not posted a rate (`wmall exchange rate`)"),
+    1101: ("stale_rate", "the merchant's rate has expired; the merchant must post it again"),
+    1102: ("no_effect", "the rate would change too much within a day (exchange.max_change_bps, by default 20%)"),
+    1103: ("no_effect", "the rate has changed 48 times within a day; try later"),
+    1104: ("slippage", "the result would be worse than the trade's limit; get a new quote"),
+    1105: ("no_effect", "the trade is too small to yield anything"),
+    1200: ("no_effect", "the merchant has not paid its deposit yet (`wmall settlement deposit`)"),
+    1201: ("empty_deposit", "the merchant's deposit does not cover this trade; sell fewer points, or try later"),
+    1202: ("deposit_overdue", "the merchant has not covered the shortfall of its deposit (`wmall settlement deposit`)"),
+    1203: ("no_effect", "the deposit would be below its requirement"),
+    1204: ("no_effect", "the statement is not closed, is already disputed, or its dispute window has ended"),
+    1205: ("no_effect", "the statement has no open dispute"),
+    1206: ("no_effect", "an arbiter cannot rule on its own statement"),
+    1300: ("no_effect", "the council has not created WMALL yet (`wmall equity create`)"),
+    1301: ("no_effect", "WMALL already exists"),
+    1302: ("no_effect", "the council has not declared the listing of WMALL yet (`wmall equity list`)"),
+    1303: ("no_effect", "WMALL is already listed"),
+    1304: ("no_effect", "no dividends have accrued to this account since its last claim"),
+    1400: ("no_effect", "this account has no rewards to claim; they become claimable when their period is paid"),
+    1401: ("no_effect", "only an attestor may report on the store (`wmall equity attestors`)"),
+    1402: ("no_effect", "a report must be on the period that ended last"),
+    1403: ("no_effect", "a disk's signature is invalid, dated in the future, or older than its last registration"),
+    1500: ("no_effect", "only WMALL and merchants' points are traded on the market"),
+    1501: ("no_effect", "an account has at most 16 open orders, and a market maker 128; cancel one first"),
+    1502: ("no_effect", "this side of the book is full; an order must be better and as large as one in it, and outlast the next auction"),
+    1503: ("no_effect", "the sender has no such open order; it may have traded, expired or been displaced"),
+    1504: ("no_effect", "the treasury has made no offer, or WMALL has not traded for a day"),
+    1505: ("no_effect", "this exceeds the treasury's daily limit or its funds"),
+    1506: ("no_effect", "the other party must sign a swap, and it cannot have a sponsor"),
+    1507: ("no_effect", "the order has displaced another one, so it cannot be cancelled before the next auction"),
+    1600: ("no_effect", "the council has handed its powers to the association; use `wmall gov propose`"),
+    1601: ("no_effect", "the council has not handed its powers to the association (`wmall gov hand-over`)"),
+    1602: ("no_effect", "the member has no weight in this vote: it must lock WMALL (`wmall gov lock`), or its group changed during the vote"),
+    1603: ("no_effect", "a candidate's stake stays locked until it has retired and its seat has ended"),
+    1604: ("no_effect", "the node's statement is for another member or chain, or its key belongs to another member or has equivocated"),
+    1605: ("no_effect", "the member has a validator; it must retire, and its seat must end first"),
+    1606: ("no_effect", "the member is not a candidate (`wmall gov show`)"),
+    1607: ("no_effect", "there are already 100 candidates"),
+    1608: ("no_effect", "no election is open; `wmall gov show` has the date of the next one"),
+    1609: ("no_effect", "the roll call has ended, or the validator has answered it"),
+    1610: ("no_effect", "too many proposals are in their vote: 4 of this proposer, or 64 in all"),
+    1611: ("no_effect", "there is no such proposal, or its vote has ended"),
+    1612: ("no_effect", "only the seats vote on a protocol matter, with the member's or the validator's key"),
+}

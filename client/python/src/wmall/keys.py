@@ -1,0 +1,96 @@
+"""Secret keys and member secrets, in the command line's file formats."""
+
+import os
+import re
+import secrets
+from pathlib import Path
+
+from blake3 import blake3
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+
+from .addresses import show
+from .codec import derive
+from .errors import WmallError
+
+_KEY_HEAD = "wmall ed25519 secret key v1"
+_MAX_FILE = 4096
+
+
+def _read_secret(path: str | Path, head: str, *, private: bool) -> bytes:
+    try:
+        with open(path, "rb") as file:
+            data, mode = file.read(_MAX_FILE), os.fstat(file.fileno()).st_mode
+    except OSError as error:
+        raise WmallError("bad_config", f"{path}: {error.strerror}") from error
+    if private and os.name == "posix" and mode & 0o077:
+        raise WmallError("bad_config", f"{path}: other users can access this file; restrict it with `chmod 600`")
+    text = data.decode("utf-16" if data[:2] in (b"\xff\xfe", b"\xfe\xff") else "utf-8-sig", "replace")
+    match = re.match(rf"\s*{head}\s+([0-9a-fA-F]{{64}})(\s|$)", text)
+    if not match:
+        raise WmallError("bad_config", f"{path}: expected the line {head!r} and 64 hexadecimal digits")
+    return bytes.fromhex(match[1])
+
+
+class Key:
+    """An Ed25519 secret key."""
+
+    def __init__(self, seed: bytes) -> None:
+        if len(seed) != 32:
+            raise WmallError("usage", "a seed has 32 bytes")
+        self._key = Ed25519PrivateKey.from_private_bytes(seed)
+        self.public: bytes = self._key.public_key().public_bytes_raw()
+        self.address: str = show("wmall", derive("account", self.public))
+
+    @classmethod
+    def generate(cls) -> "Key":
+        """Generates a random key."""
+        return cls(secrets.token_bytes(32))
+
+    @classmethod
+    def load(cls, path: str | Path) -> "Key":
+        """Reads a key file. Rejects a file that other users can access."""
+        return cls(_read_secret(path, _KEY_HEAD, private=True))
+
+    def save(self, path: str | Path) -> None:
+        """Writes the key to a new file with mode 0600. Fails if the file exists."""
+        try:
+            with open(path, "x", newline="", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
+                file.write(f"{_KEY_HEAD}\n{self._key.private_bytes_raw().hex()}\n")
+                file.flush()
+                os.fsync(file.fileno())
+            if os.name == "posix":
+                directory = os.open(Path(path).parent, os.O_RDONLY)
+                try:
+                    os.fsync(directory)
+                finally:
+                    os.close(directory)
+        except OSError as error:
+            code = "already_exists" if isinstance(error, FileExistsError) else "local"
+            raise WmallError(code, f"{path}: {error.strerror}") from error
+
+    def sign(self, message: bytes) -> bytes:
+        """Returns the signature of a message."""
+        return self._key.sign(message)
+
+    def member_secret(self) -> "MemberSecret":
+        """Returns the member secret of the merchant that has this key."""
+        return MemberSecret(derive("member secret", self._key.private_bytes_raw()))
+
+
+class MemberSecret:
+    """The key of the hash that hides a merchant's member numbers. It cannot sign anything."""
+
+    def __init__(self, secret: bytes) -> None:
+        self._secret = secret
+        self.fingerprint: bytes = derive("member fingerprint", secret)
+
+    @classmethod
+    def load(cls, path: str | Path) -> "MemberSecret":
+        """Reads a file that `wmall points secret` wrote."""
+        return cls(_read_secret(path, "wmall member secret 1", private=False))
+
+    def member(self, number: str) -> bytes:
+        """Returns what the chain sees of a member number."""
+        if not number.strip():
+            raise WmallError("usage", "the member number is empty")
+        return blake3(number.strip().encode(), key=self._secret).digest()[:16]

@@ -1,0 +1,213 @@
+"""Reads balances, assets, tables and histories, and verifies their proofs."""
+
+import time
+from collections.abc import Iterator
+from dataclasses import dataclass
+from functools import partial
+from typing import Any
+
+from .addresses import parse_account, parse_id
+from .codec import decode, derive, encode
+from .errors import WmallError
+from .generated import TABLES, Checkpoint, Holding, PointsCard, Receipt, Unsigned
+from .keys import MemberSecret
+from .merkle import Leaf, proven_page, proven_value, require
+from .network import Network, Peer
+from .receipts import Executed, Place, executed, transaction_id
+from .rpc import QUICK_CALL_S, to_bytes
+
+_PAGE = 100
+_POLL_S = 0.5
+_START = Place()
+
+
+@dataclass(frozen=True)
+class AssetInfo:
+    """An asset. `supply` is in units."""
+
+    id: int
+    symbol: str | None
+    name: str
+    decimals: int
+    issuer: str
+    supply: int
+
+
+@dataclass(frozen=True)
+class Balance:
+    """An account's units of one asset, at the checkpoint with this height."""
+
+    asset: int
+    units: int
+    height: int
+
+
+@dataclass(frozen=True)
+class HistoryPage:
+    """Up to 100 entries, oldest first, and the `start` of the next page."""
+
+    entries: list[Executed]
+    next: Place
+
+
+def _table_prefix(module: int, name: str) -> bytes:
+    return derive("table", encode("u16", module) + name.encode())
+
+
+def table_key(table: str, key: Any) -> bytes:
+    """Returns the state key of an entry in a table such as "members.members"."""
+    if table not in TABLES:
+        raise WmallError("usage", f"there is no table {table!r}; the tables are " + ", ".join(TABLES))
+    module, name, layout, _ = TABLES[table]
+    suffix = encode("u128", key)[::-1] if layout == "position" else derive("table entry", encode(layout, key))[:16]
+    return _table_prefix(module, name)[:8] + b"wm-table" + suffix
+
+
+def read_value(peer: Peer, key: bytes) -> tuple[bytes | None, Checkpoint]:
+    """Returns the proven value at a state key, and the checkpoint that proves it."""
+    view = peer.validator.call("stateProof", key.hex())
+    checkpoint = peer.checkpoint(view["checkpoint"])
+    return proven_value(checkpoint["state"], key, to_bytes(view["proof"])), checkpoint
+
+
+def _read_page(account: bytes, start: bytes, peer: Peer) -> tuple[list[Leaf], bytes | None, int]:
+    view = peer.validator.call("accountPage", account.hex(), start.hex())
+    checkpoint = peer.checkpoint(view["checkpoint"])
+    return *proven_page(checkpoint["state"], start, to_bytes(view["proof"])), checkpoint["sequence"]
+
+
+def _unsigned(encoded: str | None) -> Unsigned | None:
+    return decode("Transaction", to_bytes(encoded))["unsigned"] if encoded else None
+
+
+def _read_transaction(id: str, peer: Peer) -> Executed:
+    view = peer.validator.call("transaction", id, timeout=2 * QUICK_CALL_S)
+    if not view["proof"]:
+        raise WmallError("not_found", f"transaction {id} is not final yet")
+    proof, unsigned = peer.receipt(view["proof"], id), _unsigned(view["transaction"])
+    receipt, header = proof["receipt"], proof["header"]
+    own_id = transaction_id(unsigned) if unsigned else derive("scheduled", receipt["events"][0]["data"]).hex()
+    require(own_id == id, "the transaction does not match its receipt")
+    return executed(receipt, Place(header["sequence"], proof["index"]), header["time"], unsigned)
+
+
+def _read_history(subject: dict[str, str], start: Place, verify: bool, peer: Peer) -> HistoryPage:
+    place = {"height": start.height, "index": start.position}
+    view = peer.validator.call("history", subject, place, _PAGE, timeout=2 * QUICK_CALL_S)
+    entries: list[Executed] = []
+    for entry in view["entries"][:_PAGE]:
+        if verify:
+            found = _read_transaction(str(entry["id"]), peer)
+        else:
+            receipt: Receipt = decode("Receipt", to_bytes(entry["receipt"]))
+            at = Place(int(entry["place"]["height"]), int(entry["place"]["index"]))
+            found = executed(receipt, at, int(entry["time_ms"]), _unsigned(entry["transaction"]))
+        require(found.place >= start, "the history repeats a transaction")
+        entries.append(found)
+        start = Place(found.place.height, found.place.position + 1)
+    # The validator's own `next` has no proof, and could move the cursor past future entries.
+    return HistoryPage(entries, start)
+
+
+class Reader:
+    """The reading half of `Client`."""
+
+    def __init__(self, network: Network) -> None:
+        self._network = network
+
+    def _value(self, key: bytes, layout: Any) -> Any:
+        value, _ = self._network.inquire(lambda peer: read_value(peer, key))
+        return None if value is None else decode(layout, value)
+
+    def table_entry(self, table: str, key: Any) -> Any:
+        """Returns a proven entry of a table such as "members.members", or None if it is absent."""
+        return self._value(table_key(table, key), TABLES[table][3])
+
+    def _asset_id(self, asset: int | str) -> int:
+        id: int | None = self.table_entry("ledger.symbols", asset.strip().upper()) if isinstance(asset, str) else asset
+        if id is None:
+            raise WmallError("not_found", f"no asset has the symbol {asset!r}")
+        return id
+
+    def asset(self, asset: int | str) -> AssetInfo:
+        """Returns an asset by id or symbol, proven."""
+        id = self._asset_id(asset)
+        found = self._value(_table_prefix(0, "assets")[:16] + derive("table entry", encode("u32", id))[:16], "Asset")
+        if found is None:
+            raise WmallError("not_found", f"there is no asset {id}")
+        terms = self.table_entry("ledger.asset-terms", id)
+        symbol = terms["symbol"] if terms else None
+        return AssetInfo(id, symbol, found["name"], found["decimals"], found["issuer"], found["supply"])
+
+    def merchant(self, points: int | str) -> str:
+        """Returns the address of the merchant whose points have this id or symbol, proven."""
+        merchant: str | None = self.table_entry("points.merchants", self._asset_id(points))
+        if merchant is None:
+            raise WmallError("not_found", f"{points} is an asset, but not a merchant's points")
+        return merchant
+
+    def balance(self, account: str, asset: int | str) -> int:
+        """Returns an account's units of an asset, proven."""
+        key = parse_account(account)[:16] + derive("holding", encode("u32", self._asset_id(asset), "asset"))[:16]
+        holding: Holding | None = self._value(key, "Holding")
+        return holding["balance"] if holding else 0
+
+    def balances(self, account: str) -> list[Balance]:
+        """Returns all balances of an account by asset id, proven to be complete."""
+        id, found = parse_account(account), []
+        first = id[:16] + bytes(16)
+        start: bytes | None = first
+        while start:
+            leaves, start, height = self._network.inquire(partial(_read_page, id, start))
+            holdings: list[Holding] = [decode("Holding", value) for key, value in leaves if key != first]
+            found += [Balance(holding["asset"], holding["balance"], height) for holding in holdings]
+        return sorted(found, key=lambda balance: balance.asset)
+
+    def _member(self, points: int | str, number: str, secret: MemberSecret) -> bytes:
+        if self.table_entry("points.programs", self.merchant(points))["fingerprint"] != secret.fingerprint:
+            raise WmallError("usage", f"this is not the member secret of {points}; `wmall points secret` saves it")
+        return secret.member(number)
+
+    def card(self, points: int | str, number: str, secret: MemberSecret) -> PointsCard:
+        """Returns the balance, debt and link of a member number, proven."""
+        asset = self._asset_id(points)
+        customer = derive("table entry", encode("PointsCustomer", {"member": self._member(points, number, secret)}))
+        card: PointsCard | None = self.table_entry("points.cards", asset << 96 | int.from_bytes(customer[4:16]))
+        return card or {"balance": 0, "debt": 0, "account": None, "forwarded": 0, "offered": None}
+
+    def query(self, module: str, query: Any) -> Any:
+        """Runs a module's query at one validator. The response is JSON, and has no proof."""
+        return self._network.inquire(lambda peer: peer.validator.call("query", module, query))
+
+    def quote(self, sell: int | str, buy: int | str, units: int) -> int:
+        """Returns the units that a conversion would yield now. The figure has no proof."""
+        trade = {"from": self.merchant(sell), "to": self.merchant(buy), "units": str(units)}
+        quoted = self.query("exchange", {"quote": {**trade, "at_ms": time.time_ns() // 1_000_000}})
+        if not (isinstance(quoted, str) and quoted.isascii() and quoted.isdigit() and len(quoted) <= 20):
+            raise WmallError("not_found", "there is no quote: a merchant has no rate, or the quantity is too large")
+        return int(quoted)
+
+    def transaction(self, id: str) -> Executed:
+        """Returns a final transaction, proven. Raises `not_found` if it is unknown or not final yet."""
+        return self._network.inquire(partial(_read_transaction, parse_id(id).hex()))
+
+    def history(
+        self, account: str, start: Place = _START, *, scheduled: bool = False, verify: bool = True
+    ) -> HistoryPage:
+        """Returns an account's transactions from `start` on, or with `scheduled` its scheduled actions.
+
+        Each entry is proven unless `verify` is false. A validator can omit entries; balances are always complete.
+        """
+        subject = {"scheduled" if scheduled else "account": parse_account(account).hex()}
+        return self._network.inquire(partial(_read_history, subject, Place(*start), verify))
+
+    def subscribe(
+        self, account: str, start: Place = _START, *, scheduled: bool = False, verify: bool = True
+    ) -> Iterator[Executed]:
+        """Yields the entries of `history`, and then new ones as they become final. Fails over without repeats."""
+        while True:
+            page = self.history(account, start, scheduled=scheduled, verify=verify)
+            yield from page.entries
+            start = page.next
+            if not page.entries:
+                time.sleep(_POLL_S)

@@ -1,0 +1,88 @@
+"""JSON-RPC over HTTP to one validator."""
+
+import base64
+import http.client
+import json
+import re
+import socket
+import ssl
+import threading
+from contextlib import closing, suppress
+from typing import Any
+from urllib.parse import urlsplit
+
+from .errors import WmallError
+
+QUICK_CALL_S = 5.0
+_MAX_RESPONSE = 64 << 20
+_CODES = {1: "not_found", 3: "timeout", 5: "denied", 6: "not_found"}
+
+
+def to_text(data: bytes) -> str:
+    """Returns the JSON form of an encoded value."""
+    return base64.b64encode(data).decode()
+
+
+def to_bytes(text: str) -> bytes:
+    """The inverse of `to_text`."""
+    return base64.b64decode(text, validate=True)
+
+
+def _interrupt(connection: socket.socket) -> None:
+    with suppress(OSError):
+        connection.shutdown(socket.SHUT_RDWR)
+
+
+class Validator:
+    """The RPC endpoint of a validator."""
+
+    def __init__(self, address: str, token: str | None, tls: ssl.SSLContext) -> None:
+        self.address = address.strip()
+        try:
+            url = urlsplit(self.address if "://" in address else f"{'https' if token else 'http'}://{self.address}")
+            self._host, self._port, self._path = url.hostname or "", url.port, url.path or "/"
+        except ValueError as error:
+            raise WmallError("bad_config", f"{address!r} is not HOST:PORT or a URL: {error}") from None
+        if url.scheme not in ("http", "https") or not self._host:
+            raise WmallError("bad_config", f"{address!r} is not HOST:PORT or an http or https URL")
+        self._tls = tls if url.scheme == "https" else None
+        self._headers = {"content-type": "application/json"}
+        if token:
+            if not self._tls or not re.fullmatch(r"[0-9a-fA-F]{64}", token.strip()):
+                raise WmallError("bad_config", "an access token has 64 hexadecimal digits, and needs https")
+            self._headers["authorization"] = f"Bearer {token.strip()}"
+
+    def _post(self, body: str, timeout: float) -> tuple[int, bytes]:
+        connection = (
+            http.client.HTTPSConnection(self._host, self._port, timeout=QUICK_CALL_S, context=self._tls)
+            if self._tls
+            else http.client.HTTPConnection(self._host, self._port, timeout=QUICK_CALL_S)
+        )
+        with closing(connection):
+            connection.connect()
+            connection.sock.settimeout(timeout)
+            # A socket's timeout applies to each read, so a trickling response needs a timer too.
+            timer = threading.Timer(timeout, _interrupt, [connection.sock])
+            timer.start()
+            try:
+                connection.request("POST", self._path, body, self._headers)
+                response = connection.getresponse()
+                return response.status, response.read(_MAX_RESPONSE)
+            finally:
+                timer.cancel()
+
+    def call(self, method: str, *params: Any, timeout: float = QUICK_CALL_S) -> Any:
+        """Calls `chain_METHOD`. `unreachable` means that the request may or may not have arrived."""
+        request = json.dumps({"jsonrpc": "2.0", "id": 1, "method": f"chain_{method}", "params": params})
+        try:
+            status, body = self._post(request, timeout)
+            if status == 401:
+                raise WmallError("denied", f"{self.address} rejected this client's access token")
+            if status != 200:
+                raise WmallError("unreachable", f"{self.address}: HTTP status {status}")
+            response = json.loads(body)
+            if "error" in response:
+                raise WmallError(_CODES.get(response["error"]["code"], "refused"), str(response["error"]["message"]))
+            return response["result"]
+        except (OSError, http.client.HTTPException, ValueError, KeyError, TypeError, RecursionError) as error:
+            raise WmallError("unreachable", f"{self.address}: {error}") from error

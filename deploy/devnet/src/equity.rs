@@ -1,0 +1,52 @@
+//! Creates and lists WMALL on a devnet's chain, with periods that are short enough to watch.
+
+use wmall_chain_api::KeyFile;
+use wmall_chain_runtime::equity::{Act, Beneficiaries, Committee};
+use wmall_chain_runtime::wmall::ONE_WMALL;
+use wmall_chain_runtime::{Sections, assets};
+
+use crate::error::{DevnetError, failed};
+use crate::layout::Layout;
+use crate::merchants::{act, connect, decide};
+
+/// The module, name and value of each parameter that differs from its default.
+const PARAMETERS: [(&str, &str, u64); 9] = [
+    ("equity", "income_period_s", 20),
+    ("rewards", "period_s", 20),
+    ("market", "auction_interval_s", 2),
+    ("gov", "roll_call_s", 10),
+    ("gov", "election_s", 120),
+    ("gov", "term_s", 120),
+    ("gov", "voting_s", 60),
+    ("gov", "delay_s", 1),
+    ("gov", "unlock_s", 30),
+];
+
+/// The WMALL that each merchant gets from the early financing.
+const STAKE: u64 = 1_000_000 * ONE_WMALL;
+
+pub(crate) fn add_parameters(sections: &mut Sections) {
+    for (module, name, value) in PARAMETERS {
+        sections.entry(module.into()).or_default().insert(name.into(), value.into());
+    }
+}
+
+/// Gives every allocation and the foundation's only key to the operator, who passes some WMALL on to the merchants.
+pub(crate) async fn set_up(layout: &Layout, merchants: u8) -> Result<(), DevnetError> {
+    let load =
+        |name: &str| KeyFile::load(&layout.root().join(format!("accounts/{name}.key"))).map_err(failed);
+    let (chain, operator) = (connect(layout)?, load("operator")?);
+    let [financing, community, research, business, marketing, team] = [operator.account(); 6];
+    let beneficiaries = Beneficiaries { financing, community, research, business, marketing, team }.into();
+    let committee = Committee { keys: vec![operator.public()], threshold: 1 };
+    let decisions = [Act::Create { symbol: "WMALL".into(), beneficiaries, committee }, Act::List];
+    for (lane, decision) in (14..).zip(decisions) {
+        decide(&chain, &operator, decision.body(), lane).await?;
+    }
+    let outputs = (1..=merchants).map(|number| Ok((load(&format!("merchant-{number}"))?.account(), STAKE)));
+    let (asset, outputs) = (
+        chain.asset_by_symbol("WMALL").await.map_err(failed)?.id,
+        outputs.collect::<Result<_, DevnetError>>()?,
+    );
+    act(&chain, &operator, assets::Act::Transfer { asset, outputs }.body()).await
+}

@@ -1,0 +1,80 @@
+//! Trades WMALL through the CLI, and pays dividends and the rewards of a real data node.
+
+use super::assets::{User, assert_says, enact};
+use super::points::{up_with_merchants, words};
+use super::*;
+
+/// A process that is killed on drop.
+struct Running(std::process::Child);
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        let _ = self.0.kill().and_then(|()| self.0.wait());
+    }
+}
+
+#[test]
+#[ignore = "test-all: waits for three periods of rewards"]
+fn holders_trade_and_earn_and_a_data_node_is_rewarded() {
+    let cluster = &up_with_merchants(&["2", "--equity"]);
+    let [tea, noodle, gateway, operator] =
+        ["merchant-1", "merchant-2", "gateway", "operator"].map(|name| User::of_devnet(cluster, name));
+    let [alice, host] = ["alice", "host"].map(|name| User::new(cluster, name));
+    let sends = |user: &User, command: &str| user.sends(cluster, &words(command));
+    let awaits = |command: &str, holds: &dyn Fn(&Value) -> bool| {
+        cluster.wait_answer(&words(command), command, LONG, holds)
+    };
+
+    cluster.put_files(0..2, 100_000, &[]);
+    sends(&gateway, &format!("reserve attest {} --amount 9000 --reference bank-1", alice.address));
+    sends(
+        &alice,
+        &format!(
+            "chain transfer {} --asset POINT --amount 50",
+            wmall_chain_runtime::wmall::treasury().address()
+        ),
+    );
+    enact(cluster, &words("equity budget --trade 0 --storage 2.50"));
+    enact(cluster, &["equity", "attestors", &operator.address]);
+    sends(
+        &host,
+        &format!("node payout {} --node-config {}", host.address, cluster.node_config("data-1").display()),
+    );
+    let attest = format!("node attest --key {} --state {}", operator.key, cluster.path("attestor"));
+    let _attestor = Running(cluster.spawn(&words(&attest)));
+
+    sends(&tea, "market sell WMALL --amount 300 --price 0.5");
+    for _ in 0..2 {
+        sends(&alice, "market buy WMALL --amount 100 --price 0.7 --reference first");
+    }
+    awaits("market book WMALL", &|book| book["auctions"][0]["price"] == "60000000");
+    let rest = cluster.json(&["market", "orders", &tea.address]);
+    assert_eq!(rest[0]["terms"]["units"], "200000000");
+    sends(&tea, &format!("market cancel {}", rest[0]["id"].as_str().unwrap()));
+
+    let swap = cluster.path("swap");
+    let offer = format!(
+        "market swap {} --give 900 WMALL --take 500 POINT --key {} --draft {swap}",
+        alice.address, noodle.key
+    );
+    assert_says(&cluster.run(&words(&offer)), "500.0000 POINT");
+    assert_says(&host.fails(cluster, &["chain", "draft", "sign", &swap]), "does not sign");
+    cluster.run(&["chain", "draft", "sign", "--key", &alice.key, &swap]);
+    wait_for_receipt(cluster, &cluster.json(&["chain", "submit", &swap]));
+    let wmall = cluster.json(&["equity", "show"])["asset"].as_u64().unwrap();
+    assert_eq!(alice.balance(cluster, wmall), 1_000_000_000);
+
+    sends(&tea, "exchange mode spread");
+    sends(&alice, "exchange buy TEA --points 500000");
+    awaits(&format!("equity earnings {}", noodle.address), &|due| {
+        due["dividends"].as_str().is_some_and(|units| units != "0")
+    });
+    let before = noodle.balance(cluster, 1);
+    sends(&noodle, "equity claim");
+    assert!(noodle.balance(cluster, 1) > before);
+
+    awaits("node rewards data-1", &|all| all[0]["reward"] == "25000");
+    assert_says(&cluster.run(&["node", "rewards"]), &host.address);
+    sends(&host, "equity claim --rewards");
+    assert!(host.balance(cluster, 1) >= 25_000);
+}

@@ -1,0 +1,278 @@
+//! Tests the explorer's figures, proofs and roles over HTTP, the same roles as RPC tokens, and the pages in Chromium.
+
+use std::io::{Read, Write};
+
+use serde_json::json;
+use wmall_chain_api::{ActivityFilter, Feed, PlaceView, Subject};
+use wmall_chain_runtime::points::{Change, Customer, Entry};
+use wmall_client::{ChainError, verify_proof_file};
+use wmall_ledger::{AssetId, Unsigned, holding_key};
+
+use super::assets::{User, assert_says, decide};
+use super::points::{up_with_merchants, words};
+use super::*;
+
+/// An HTTP client of a devnet's explorer, with its cookies.
+pub(super) struct Browser {
+    host: String,
+    cookies: String,
+}
+
+impl Browser {
+    pub(super) fn new(cluster: &Cluster) -> Self {
+        let url = std::fs::read_to_string(cluster.folder().join("explorer.url")).unwrap();
+        Self { host: url.trim().trim_start_matches("http://").into(), cookies: String::new() }
+    }
+
+    /// Returns the head and the body of the response.
+    fn request(&self, line: &str, form: &str) -> (String, Vec<u8>) {
+        let (Self { host, cookies }, length, mut response) = (self, form.len(), Vec::new());
+        let mut stream = std::net::TcpStream::connect(host).unwrap();
+        let headers = format!(
+            "Host: {host}\r\nCookie: {cookies}\r\nAccept: application/json\r\nContent-Length: {length}"
+        );
+        write!(stream, "{line} HTTP/1.0\r\n{headers}\r\n\r\n{form}").unwrap();
+        stream.read_to_end(&mut response).unwrap();
+        let body = response.split_off(response.windows(4).position(|end| end == b"\r\n\r\n").unwrap() + 4);
+        (String::from_utf8(response).unwrap(), body)
+    }
+
+    fn keep_cookies(&mut self, head: &str) {
+        let cookies = head.lines().filter_map(|line| line.strip_prefix("set-cookie: ")?.split(';').next());
+        self.cookies = Vec::from_iter(cookies).join("; ");
+    }
+
+    fn signed_in(cluster: &Cluster, user: &User) -> Self {
+        let mut this = Self::new(cluster);
+        let (head, page) = this.request("GET /login", "");
+        this.keep_cookies(&head);
+        let page: Value = serde_json::from_slice(&page).unwrap();
+        let response =
+            cluster.run(&["explorer", "sign", "--key", &user.key, page["challenge"].as_str().unwrap()]);
+        let form = format!("response={}", response.trim());
+        assert_says(&Self::new(cluster).request("POST /login", &form).0, " 403 ");
+        this.keep_cookies(&this.request("POST /login", &form).0);
+        this
+    }
+
+    fn file(&self, path: &str) -> Vec<u8> {
+        let (head, body) = self.request(&format!("GET {path}"), "");
+        assert!(head.contains(" 200 "), "{path}: {head}{}", String::from_utf8_lossy(&body));
+        body
+    }
+
+    pub(super) fn json(&self, path: &str) -> Value {
+        serde_json::from_slice(&self.file(path)).unwrap()
+    }
+}
+
+/// The users of the test, and its transactions: an award to both customers, and a payment by Alice to the shop.
+struct Scene {
+    shop: User,
+    till: User,
+    alice: User,
+    bob: User,
+    batch: Hex,
+    payment: Hex,
+}
+
+async fn scene(cluster: &Cluster) -> Scene {
+    let (shop, [till, alice, bob]) = (
+        User::of_devnet(cluster, "merchant-1"),
+        ["till", "alice", "bob"].map(|name| User::new(cluster, name)),
+    );
+    shop.sends(
+        cluster,
+        &words(&format!("member staff set {} --right till --daily-limit 5000", till.address)),
+    );
+    let award = |(user, units): (&User, u64)| Entry {
+        reference: format!("sale-{units}"),
+        change: Change::Award { customer: Customer::Account(user.id()), units },
+    };
+    let act = wmall_chain_runtime::points::Act::Record {
+        merchant: shop.id(),
+        entries: [(&alice, 900), (&bob, 777)].map(award).into(),
+    };
+    let batch = client(cluster)
+        .act(&KeyFile::load(till.key.as_ref()).unwrap(), act.body())
+        .await
+        .unwrap()
+        .receipt
+        .id
+        .into();
+    alice.sends(cluster, &words("exchange convert TEA NOODLE --points 500"));
+    let paid = alice.sends(
+        cluster,
+        &words(&format!("chain transfer {} 25 --asset TEA --memo ==1+1 --reference @lunch", shop.address)),
+    );
+    wait_for(cluster, "the payment is final everywhere", |status| {
+        status["final_height"].as_u64() >= paid["height"].as_u64()
+    });
+    Scene { shop, till, alice, bob, batch, payment: paid["id"].as_str().unwrap().parse().unwrap() }
+}
+
+fn check_figures(cluster: &Cluster, Scene { alice, batch, payment, .. }: &Scene) {
+    let (browser, account) = (Browser::signed_in(cluster, alice), format!("/accounts/{}", alice.address));
+    let running = |query: &str| {
+        let page = browser.json(&format!("{account}?{query}"));
+        Vec::from_iter(page["history"].as_array().unwrap().iter().map(|row| row["balance"]["amount"].clone()))
+    };
+    wait_until("the index has the payment", LONG, || running("asset=TEA") == ["375", "400", "900"]);
+    assert_eq!(running("asset=TEA&direction=in"), ["900"]);
+    assert!(running("to=2001-01-01").is_empty());
+    let history = browser.json(&account).to_string();
+    assert_says(&history, "Converted 500 TEA to 125 NOODLE");
+    assert!(
+        ![history, browser.json(&format!("/transactions/{batch}")).to_string()].concat().contains("777 TEA")
+    );
+    let csv = String::from_utf8(browser.file(&format!("{account}/history.csv?asset=TEA"))).unwrap();
+    assert_says(&csv, "TEA,-25,375,'==1+1,'@lunch\r\n");
+    assert_says(&browser.request("GET /search?q=%40lunch", "").0, &format!("/transactions/{payment}"));
+
+    let chain = client(cluster);
+    for (path, fact) in [
+        (format!("{account}/proof?asset=TEA"), "375"),
+        (format!("/transactions/{payment}/proof"), "lunch"),
+        ("/assets/TEA/proof".into(), "1177"),
+        ("/assets/POINT/proof".into(), "attested"),
+        ("/blocks/1/proof".into(), "block"),
+    ] {
+        let mut file = browser.file(&path);
+        assert_says(
+            &cluster.run(&["chain", "verify", "--proof", &cluster.write("proof", &file)]).to_lowercase(),
+            fact,
+        );
+        let middle = file.len() / 2;
+        file[middle] ^= 1;
+        assert!(verify_proof_file(&file, chain.genesis()).is_err(), "{path}");
+    }
+}
+
+/// Validator 4 gets TLS and tokens. Each role must get exactly the calls that its letter is listed for.
+async fn check_tokens(cluster: &Cluster, scene: &Scene) {
+    let Scene { shop, till, alice, bob, batch, payment } = scene;
+    let (home, mut remote) = (cluster.node_config("validator-4").parent().unwrap().to_owned(), String::new());
+    cluster.reconfigure("validator-4", |raw| {
+        remote = let_in(cluster, &home, raw);
+        wmall_tests::section(raw, "rpc").insert("index_blocks".into(), 10_000.into());
+    });
+    let roles = [
+        ('v', "visitor".to_string()),
+        ('a', format!("holder --account {}", alice.address)),
+        ('b', format!("holder --account {}", bob.address)),
+        ('h', format!("holder --account {}", till.address)),
+        ('s', format!("staff --account {}", till.address)),
+        ('x', "auditor".into()),
+    ];
+    for (letter, role) in roles {
+        let token = cluster
+            .run(&words(&format!("chain token {} {letter} --role {role}", home.join("tokens").display())));
+        std::fs::write(home.join("token"), token).unwrap();
+        let config = ClientConfig::load(Path::new(&remote)).unwrap().chain.unwrap();
+        let (chain, started) = (ChainClient::new(&config, LONG).unwrap(), std::time::Instant::now());
+        let rpc = loop {
+            match chain.any().await {
+                Ok(rpc) if rpc.status().await.is_ok_and(|status| !status.is_behind()) => break rpc,
+                other => assert!(started.elapsed() < LONG, "{:?}", other.err()),
+            }
+            tokio::time::sleep(Duration::from_millis(200)).await;
+        };
+        let (own, draft) = (
+            Hex::from(alice.id()),
+            Unsigned::new(
+                &chain.genesis().id(),
+                alice.id(),
+                0,
+                0,
+                wmall_chain_runtime::payments::Act::Void { hold: 1 }.body(),
+            ),
+        );
+        let draft = wmall_chain_api::Bytes(wmall_ledger::encode(
+            &KeyFile::load(alice.key.as_ref()).unwrap().sign(draft),
+        ));
+        let activity = |feed| rpc.activity(feed, ActivityFilter::default(), 100);
+        for (name, allowed, result) in [
+            ("block", "vabhsx", rpc.block(Some(1)).await.err()),
+            ("rate", "vabhsx", rpc.query("exchange".into(), json!({ "rate": shop.id() })).await.err()),
+            ("account", "ax", rpc.account(own, None).await.err()),
+            ("account page", "ax", rpc.account_page(own, None).await.err()),
+            ("state", "ax", rpc.state_proof(Hex(holding_key(&alice.id(), AssetId(2)))).await.err()),
+            ("history", "ax", rpc.history(Subject::Account(own), PlaceView::default(), 9).await.err()),
+            ("activity", "ax", activity(Feed::Account(own)).await.err()),
+            ("simulation", "ax", rpc.simulate(draft).await.err()),
+            ("payment", "asx", rpc.transaction(*payment).await.err()),
+            ("batch", "hsx", rpc.receipt(*batch).await.err()),
+            ("supply", "sx", activity(Feed::Supply(2)).await.err()),
+            ("staff", "sx", rpc.query("members".into(), json!({ "staff": shop.id() })).await.err()),
+            ("whole block", "x", rpc.block_proof(1).await.err()),
+        ] {
+            let result = result.map(|error| ChainError::from(error).to_string());
+            assert_eq!(result.is_none(), allowed.contains(letter), "{name} as {role}: {result:?}");
+            result.inspect(|why| assert_says(why, "role"));
+        }
+        if letter == 'b' {
+            let page = rpc.history(Subject::Account(bob.id().into()), PlaceView::default(), 9).await.unwrap();
+            assert_eq!(page.entries.len(), 1);
+            assert!(
+                page.entries[0].transaction.0.is_empty()
+                    && !json!(page).to_string().contains(&own.to_string())
+            );
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_explorer_and_rpc_tokens_show_each_role_its_own_figures() {
+    let cluster = &up_with_merchants(&["2", "--explorer"]);
+    let scene = &scene(cluster).await;
+    check_figures(cluster, scene);
+    check_tokens(cluster, scene).await;
+
+    let visitor = Browser::new(cluster);
+    cluster.devnet("kill", "validator-1", &[]);
+    assert_eq!(visitor.json("/assets/TEA")["supply"]["amount"], "1177");
+}
+
+#[test]
+fn the_explorer_locates_a_block_of_protocol_1_in_the_store() {
+    let options = ["--protocol", "1", "--segment-blocks", "20", "--explorer"];
+    let cluster = &Cluster::up_with(&[&VALIDATORS_ALONE[..], &options].concat());
+    let (operator, payee) = (User::operator(cluster), User::new(cluster, "payee"));
+    let paid = operator.sends(cluster, &["chain", "transfer", &payee.address, "7"]);
+    let (browser, block) = (Browser::signed_in(cluster, &payee), format!("/blocks/{}", paid["height"]));
+    wait_until("the block is archived", LONG, || browser.json(&block)["disks"][0]["node"] == "data-1");
+    let page = browser.json(&block);
+    assert_eq!(page["redundancy"], "warning", "a single copy survives no loss");
+    assert_says(&page["transactions"][0].to_string(), "Sent 0.07");
+    assert_eq!(browser.json(&format!("/accounts/{}", payee.address))["balances"][0]["balance"]["units"], "7");
+    for path in ["/", "/assets", "/assets/0", "/members"] {
+        assert!(browser.json(path)["title"].is_string());
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "test-all: needs Chromium"]
+async fn consumers_merchants_and_the_council_work_in_a_browser() {
+    let cluster = &up_with_merchants(&["2", "--explorer", "--equity", "--settlement-period", "20s"]);
+    // The merchant disputes a statement, whose window must not end meanwhile.
+    decide(cluster, &words("parameters --set settlement.dispute_s=3600"));
+    decide(cluster, &["seats"]);
+    wait_for(cluster, "the parameter is in force", |status| status["epoch"] == 1);
+    // The council gets a second key, so that its decisions need two signatures.
+    let (chain, operator) = (client(cluster), KeyFile::load(User::operator(cluster).key.as_ref()).unwrap());
+    let second = KeyFile::generate().unwrap();
+    second.save(&cluster.folder().join("accounts/councillor.key")).unwrap();
+    let mut keys = vec![operator.public(), second.public()];
+    keys.sort();
+    let mut decision =
+        chain.draft(wmall_chain_runtime::keys::SetKeys { keys, threshold: 2 }.body()).await.unwrap();
+    operator.add_to(&mut decision);
+    assert_eq!(chain.send(&decision).await.unwrap().receipt.code, 0);
+
+    let output = std::process::Command::new("node")
+        .arg(wmall_tests::repository().join("tests/browser/journeys.mjs"))
+        .args([wmall_tests::binary(), cluster.folder()])
+        .output()
+        .expect("no node; `make test-tools` installs it");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&[output.stdout, output.stderr].concat()));
+}

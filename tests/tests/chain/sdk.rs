@@ -1,0 +1,91 @@
+//! Installs the Python and TypeScript SDKs outside the checkout, and runs their README examples and their tests.
+
+use std::process::Command;
+
+use super::assets::{User, assert_says, decide};
+use super::points::up_with_merchants;
+use super::*;
+
+/// A directory in which both packages are installed.
+pub(super) struct Installed<'a> {
+    cluster: &'a Cluster,
+    directory: tempfile::TempDir,
+}
+
+impl<'a> Installed<'a> {
+    pub(super) fn new(cluster: &'a Cluster) -> Self {
+        let this = Self { cluster, directory: tempfile::tempdir().unwrap() };
+        this.shell(
+            r#"cp "$REPOSITORY"/tests/sdk/*.* .
+               pip wheel -q --no-deps --no-build-isolation "$REPOSITORY/client/python"
+               pip install -q --no-deps --target python wmall-*.whl
+               npm pack --silent "$REPOSITORY/client/js"
+               echo '{"type": "module"}' >package.json
+               npm install --silent --prefer-offline --no-audit --no-fund ./wmall-*.tgz"#,
+        );
+        this
+    }
+
+    /// Runs a script with the variables of the READMEs, and returns its output.
+    pub(super) fn shell(&self, script: &str) -> String {
+        let config = ClientConfig::load(Path::new(&self.cluster.config())).unwrap().chain.unwrap();
+        let repository = wmall_tests::repository();
+        let tools = repository.join("target/tools/python/bin");
+        assert!(tools.exists(), "run `make sdk-tools`");
+        let output = Command::new("bash")
+            .args(["-ec", script])
+            .current_dir(&self.directory)
+            .env("PATH", format!("{}:{}", tools.display(), std::env::var("PATH").unwrap()))
+            .env("PYTHONPATH", "python")
+            .env("REPOSITORY", repository)
+            .env(
+                "WMALL_VALIDATORS",
+                Vec::from_iter(config.validators.iter().map(ToString::to_string)).join(","),
+            )
+            .env("WMALL_CHAIN", Hex::from(client(self.cluster).genesis().id().0).to_string())
+            .env("WMALL_KEY", User::of_devnet(self.cluster, "merchant-1").key)
+            .output()
+            .unwrap();
+        let text = String::from_utf8_lossy(&output.stdout).into_owned();
+        assert!(output.status.success(), "{script}\n{text}{}", String::from_utf8_lossy(&output.stderr));
+        text
+    }
+
+    /// Saves the first example in a package's README under each name.
+    fn save_example(&self, package: &str, names: &[&str]) {
+        let readme =
+            std::fs::read_to_string(wmall_tests::repository().join(package).join("README.md")).unwrap();
+        let (_, example) = readme.split("```").nth(1).unwrap().split_once('\n').unwrap();
+        names.iter().for_each(|name| std::fs::write(self.directory.path().join(name), example).unwrap());
+    }
+}
+
+#[test]
+#[ignore = "test-all: needs Python and Node.js"]
+fn the_python_and_typescript_packages_work_outside_the_checkout() {
+    let cluster = &up_with_merchants(&["2", "--equity"]);
+    // A new epoch makes the light clients follow the validator sets.
+    decide(cluster, &["seats"]);
+    wait_for(cluster, "the next epoch has started", |status| status["epoch"] == 1);
+    let installed = &Installed::new(cluster);
+    installed.save_example("client/python", &["example.py"]);
+    installed.save_example("client/js", &["example.mjs", "example.ts"]);
+    let languages = [
+        ("mypy --strict example.py >&2; python example.py", "python test_sdk.py"),
+        (
+            r#"modules=$REPOSITORY/client/js/node_modules
+               "$modules/.bin/tsc" --noEmit --strict --skipLibCheck --module nodenext --typeRoots "$modules/@types" example.ts
+               node example.mjs"#,
+            "node --test sdk.test.mjs",
+        ),
+    ];
+    std::thread::scope(|scope| {
+        for (example, tests) in languages {
+            scope.spawn(move || {
+                let printed = installed.shell(example);
+                ["100 TEA\n", "100 NOODLE\n"].iter().for_each(|line| assert_says(&printed, line));
+                installed.shell(tests);
+            });
+        }
+    });
+}

@@ -1,0 +1,179 @@
+//! Writes the types and layouts of the Python and TypeScript SDKs.
+
+use std::fmt::Write;
+
+use serde_json::json;
+
+use crate::sources::{Layout, Module, Schema, UNIT, pascal_case};
+
+const NOTICE: &str = "Generated from the Rust types by `make codecs`. Do not edit.";
+
+fn join<T>(items: impl IntoIterator<Item = T>, separator: &str, show: impl FnMut(T) -> String) -> String {
+    Vec::from_iter(items.into_iter().map(show)).join(separator)
+}
+
+/// Returns a layout as a literal that is valid in both languages.
+fn literal(layout: &Layout) -> String {
+    let entry = |(name, layout): &(String, Layout)| format!("{name:?}: {}", literal(layout));
+    match layout {
+        Layout::Primitive(name) => format!("{name:?}"),
+        Layout::Named(name) => format!("{name:?}"),
+        Layout::Fixed(length) => format!("[\"fixed\", {length}]"),
+        Layout::Array(item, length) => format!("[\"array\", {}, {length}]", literal(item)),
+        Layout::List(item) => format!("[\"list\", {}]", literal(item)),
+        Layout::Option(item) => format!("[\"option\", {}]", literal(item)),
+        Layout::Tuple(items) => format!("[\"tuple\", [{}]]", join(items, ", ", literal)),
+        Layout::Struct(fields) => format!("[\"struct\", {{{}}}]", join(fields, ", ", entry)),
+        Layout::Enum(variants) if variants.is_empty() => "[\"enum\", {}]".into(),
+        Layout::Enum(variants) => {
+            format!("[\"enum\", {{\n        {},\n    }}]", join(variants, ",\n        ", entry))
+        }
+    }
+}
+
+/// Returns the entries of `LAYOUTS`, `MODULES`, `TABLES` and `RESULT_CODES`, with tuples between these brackets.
+fn constants(schema: &Schema, (open, close): (char, char)) -> [String; 4] {
+    let row = |key: String, cells: String| format!("    {key}: {open}{cells}{close},\n");
+    let document = wmall_chain_api::openrpc();
+    let codes = document["x-modules"]["resultCodes"].as_object().unwrap().iter();
+    let mut codes = Vec::from_iter(codes.map(|(code, reason)| (code.parse::<u16>().unwrap(), reason)));
+    codes.sort_by_key(|(code, _)| *code);
+    [
+        join(&schema.types, "", |(name, layout)| format!("    {name:?}: {},\n", literal(layout))),
+        join(&schema.modules, "", |Module { name, number, action, event }| {
+            row(format!("{name:?}"), format!("{number}, {}, {}", literal(action), literal(event)))
+        }),
+        join(&schema.tables, "", |table| {
+            let (key, value) = (literal(&table.key), literal(&table.value));
+            row(
+                format!("{:?}", schema.table_name(table)),
+                format!("{}, {:?}, {key}, {value}", table.module, table.name),
+            )
+        }),
+        join(codes, "", |(code, reason)| {
+            row(code.to_string(), format!("{}, {reason}", json!(wmall_chain_runtime::error_code(code))))
+        }),
+    ]
+}
+
+/// Returns the unions of all modules' actions and events.
+fn unions(schema: &Schema) -> [(String, Layout); 2] {
+    let actions = schema.modules.iter().skip(1).map(|module| (module.name.clone(), module.action.clone()));
+    let events = schema.modules.iter().filter(|module| module.event != UNIT);
+    let events = events.map(|module| (module.name.clone(), module.event.clone()));
+    [
+        ("Action".into(), Layout::Enum(actions.collect())),
+        ("DecodedEvent".into(), Layout::Enum(events.collect())),
+    ]
+}
+
+/// Returns a Python type. Structs and enums are first defined in `out`, under `name`.
+fn python_type(layout: &Layout, name: &str, out: &mut String) -> String {
+    let definition = match layout {
+        Layout::Primitive("unit") => return "None".into(),
+        Layout::Primitive("string" | "account" | "id") => return "str".into(),
+        Layout::Primitive("bool") => return "bool".into(),
+        Layout::Primitive("bytes") | Layout::Fixed(_) => return "bytes".into(),
+        Layout::Primitive(_) => return "int".into(),
+        Layout::Named(name) => return name.clone(),
+        Layout::Array(item, _) | Layout::List(item) => {
+            return format!("list[{}]", python_type(item, name, out));
+        }
+        Layout::Option(item) => return format!("{} | None", python_type(item, name, out)),
+        Layout::Tuple(items) => {
+            return format!("tuple[{}]", join(items, ", ", |item| python_type(item, name, out)));
+        }
+        Layout::Struct(fields) => {
+            let inner = format!("{name}Fields");
+            let fields =
+                join(fields, ", ", |(key, field)| format!("{key:?}: {}", python_type(field, &inner, out)));
+            format!("TypedDict({name:?}, {{{fields}}})")
+        }
+        Layout::Enum(variants) => {
+            let (plain, others): (Vec<_>, Vec<_>) =
+                variants.iter().partition(|(_, content)| *content == UNIT);
+            let plain = (!plain.is_empty())
+                .then(|| format!("Literal[{}]", join(plain, ", ", |(key, _)| format!("{key:?}"))));
+            let others = others.into_iter().map(|variant| {
+                python_type(
+                    &Layout::Struct(vec![variant.clone()]),
+                    &format!("{name}_{}", pascal_case(&variant.0)),
+                    out,
+                )
+            });
+            format!("(\n    {}\n)", join(plain.into_iter().chain(others), "\n    | ", |one| one))
+        }
+    };
+    writeln!(out, "{name} = {definition}").unwrap();
+    name.into()
+}
+
+pub fn python(schema: &Schema) -> String {
+    let mut out = format!("\"\"\"{NOTICE}\"\"\"\n\nfrom typing import Any, Literal, TypedDict\n\n");
+    for (name, layout) in schema.types.iter().chain(&unions(schema)) {
+        python_type(layout, name, &mut out);
+    }
+    let [layouts, modules, tables, codes] = constants(schema, ('(', ')'));
+    out + &format!(
+        "\nLAYOUTS: dict[str, list[Any]] = {{\n{layouts}}}\n\n\
+         # The number of each module, and the layouts of its actions and events.\n\
+         MODULES: dict[str, tuple[int, Any, Any]] = {{\n{modules}}}\n\n\
+         # The module and name of each table, and the layouts of its keys and values.\n\
+         TABLES: dict[str, tuple[int, str, Any, Any]] = {{\n{tables}}}\n\n\
+         # The error code and the meaning of each result code.\n\
+         RESULT_CODES: dict[int, tuple[str, str]] = {{\n{codes}}}\n"
+    )
+}
+
+fn script_type(layout: &Layout) -> String {
+    match layout {
+        Layout::Primitive("unit") => "null".into(),
+        Layout::Primitive("string" | "account" | "id") => "string".into(),
+        Layout::Primitive("bool") => "boolean".into(),
+        Layout::Primitive("bytes") | Layout::Fixed(_) => "Uint8Array".into(),
+        Layout::Primitive("u8" | "u16" | "u32") => "number".into(),
+        Layout::Primitive(_) => "bigint".into(),
+        Layout::Named(name) => name.clone(),
+        Layout::Array(item, _) | Layout::List(item) => format!("Array<{}>", script_type(item)),
+        Layout::Option(item) => format!("{} | null", script_type(item)),
+        Layout::Tuple(items) => format!("[{}]", join(items, ", ", script_type)),
+        Layout::Struct(fields) => {
+            format!("{{ {} }}", join(fields, "; ", |(key, field)| format!("{key}: {}", script_type(field))))
+        }
+        Layout::Enum(variants) => join(variants, "", |(key, content)| match content {
+            &UNIT => format!("\n  | {key:?}"),
+            _ => format!("\n  | {{ {key}: {} }}", script_type(content)),
+        }),
+    }
+}
+
+pub fn typescript(schema: &Schema) -> String {
+    let types = join(schema.types.iter().chain(&unions(schema)), "", |(name, layout)| {
+        format!("export type {name} = {};\n", script_type(layout)).replace("= \n", "=\n")
+    });
+    let names = join(&schema.types, "", |(name, _)| format!("  {name}: {name};\n"));
+    let entries = join(&schema.tables, "", |table| {
+        format!(
+            "  {:?}: [{}, {}];\n",
+            schema.table_name(table),
+            script_type(&table.key),
+            script_type(&table.value)
+        )
+    });
+    let [layouts, modules, tables, codes] = constants(schema, ('[', ']'));
+    format!(
+        "/** {NOTICE} */\n\n{types}\nexport interface Types {{\n{names}}}\n\n\
+         /** The key and the value of each table. */\nexport interface Tables {{\n{entries}}}\n\n\
+         /** The name of a primitive or of a type above, or a constructor. */\n\
+         export type Layout =\n  | string\n  | [\"fixed\", number]\n  | [\"array\", Layout, number]\n  \
+         | [\"list\" | \"option\", Layout]\n  | [\"tuple\", Layout[]]\n  \
+         | [\"struct\" | \"enum\", {{ [name: string]: Layout }}];\n\n\
+         export const LAYOUTS: Record<string, Layout> = {{\n{layouts}}};\n\n\
+         /** The number of each module, and the layouts of its actions and events. */\n\
+         export const MODULES: Record<string, [number, Layout, Layout]> = {{\n{modules}}};\n\n\
+         /** The module and name of each table, and the layouts of its keys and values. */\n\
+         export const TABLES: Record<keyof Tables, [number, string, Layout, Layout]> = {{\n{tables}}};\n\n\
+         /** The error code and the meaning of each result code. */\n\
+         export const RESULT_CODES: Partial<Record<number, [string, string]>> = {{\n{codes}}};\n"
+    )
+}
