@@ -124,8 +124,7 @@ impl ChainClient {
             return Err(Unsent::Other(ChainError::Refused(why.to_string())));
         }
         let (home, count) = (self.home(&transaction.unsigned.sender), self.validators.len());
-        let (mut taken, mut last) =
-            (false, ChainError::Unreachable("the configuration lists no validators".into()));
+        let mut last = ChainError::Unreachable("the configuration lists no validators".into());
         // Validators that rejected the transaction permanently, and those that declined it for any reason.
         let (mut rejecting, mut declining, mut rejection) = (self.witnesses(), self.witnesses(), None);
         let (mut is_any_busy, mut busy, mut waits) = (false, None, 0);
@@ -134,6 +133,7 @@ impl ChainClient {
             let is_round_over = tries > 0 && tries % count == 0;
             // Once any validator has accepted the transaction, it may become final even if the others have
             // never seen it.
+            let taken = waits > 0;
             if left.is_zero() && (taken || tries == 0) {
                 return Err(Unsent::Other(ChainError::Timeout { id: id.into(), after: self.timeout }));
             }
@@ -154,7 +154,7 @@ impl ChainClient {
             };
             match self.send_by(&client, &bytes, &id, (until, patience)).await {
                 Ok(acknowledged) => return Ok(acknowledged),
-                Err(Failed::Taken) => (taken, waits) = (true, waits + 1),
+                Err(Failed::Taken) => waits += 1,
                 Err(Failed::Refused(why, code)) => {
                     rejecting.add(validator, &status);
                     declining.add(validator, &status);
@@ -168,7 +168,7 @@ impl ChainClient {
                     (is_any_busy, busy) = (true, Some(why));
                 }
             }
-            if !rejecting.suffice() || taken {
+            if !rejecting.suffice() || waits > 0 {
                 tokio::time::sleep(PAUSE).await;
             }
         }
