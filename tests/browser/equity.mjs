@@ -20,6 +20,8 @@ async function trade(shop) {
   await shop.page.getByRole("link", { name: /^Cancel Order/ }).first().click();
   await shop.submit("Review");
   await shop.confirm();
+  const hasAccrued = () => Number(JSON.parse(wmall("equity", "earnings", keyOf("merchant-1"), "-o", "json")).dividends) > 1000;
+  for (const end = Date.now() + 120_000; !hasAccrued() && Date.now() < end; ) await shop.page.waitForTimeout(500);
   await shop.act("/equity", "Claim dividends", {}, "Claim dividends");
 }
 

@@ -229,6 +229,14 @@ async fn the_explorer_and_rpc_tokens_show_each_role_its_own_figures() {
     check_tokens(cluster, scene).await;
 
     let visitor = Browser::new(cluster);
+    let account = format!("/accounts/{}", scene.alice.address);
+    for stranger in [&visitor, &Browser::signed_in(cluster, &scene.bob)] {
+        for path in
+            [format!("{account}/history.csv"), account.clone(), format!("/merchants/{}", scene.shop.address)]
+        {
+            assert_says(&stranger.request(&format!("GET {path}"), "").0, " 403 ");
+        }
+    }
     cluster.devnet("kill", "validator-1", &[]);
     assert_eq!(visitor.json("/assets/TEA")["supply"]["amount"], "1177");
 }
@@ -258,6 +266,11 @@ async fn consumers_merchants_and_the_council_work_in_a_browser() {
     decide(cluster, &words("parameters --set settlement.dispute_s=3600"));
     decide(cluster, &["seats"]);
     wait_for(cluster, "the parameter is in force", |status| status["epoch"] == 1);
+    // That also postpones the statements' fees, so the dividends come from a spread, which is paid immediately.
+    let noodle = User::of_devnet(cluster, "merchant-2");
+    for command in ["exchange mode spread", "exchange buy NOODLE --points 50000", "exchange mode settled"] {
+        noodle.sends(cluster, &words(command));
+    }
     // The council gets a second key, so that its decisions need two signatures.
     let (chain, operator) = (client(cluster), KeyFile::load(User::operator(cluster).key.as_ref()).unwrap());
     let second = KeyFile::generate().unwrap();
