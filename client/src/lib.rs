@@ -40,6 +40,7 @@ mod chain;
 mod check;
 mod combiner;
 mod config;
+mod delivery;
 mod deprecated;
 mod error;
 mod gateway;
@@ -57,11 +58,12 @@ mod verify;
 
 pub use chain::{
     Acknowledged, Audited, CHAIN_CHECKS, CHAIN_PROMISES, ChainAccess, ChainClient, ChainConfig, ChainError,
-    ChainPromise, Claim, Executed, Following, IngestedFile, Proven, RecordError, Recording, SendError,
-    StatementProof, TransactionStatus, chain_health, finding_codes, halt_of, harm_of_deletion,
+    ChainPromise, Claim, Executed, Following, IngestedFile, MallError, Proven, RecordError, Recording,
+    SendError, StatementProof, TransactionStatus, chain_health, finding_codes, halt_of, harm_of_deletion,
     harm_of_membership, harm_of_stop, verify_proof_file,
 };
 pub use config::ClientConfig;
+pub use delivery::SealedAddress;
 #[allow(deprecated)]
 pub use deprecated::Store;
 pub use error::ClientError;

@@ -118,7 +118,7 @@ export class User {
   /** Checks the first page of each kind for accessibility, injected markup and its width on a phone. */
   async inspect(kind) {
     const { page } = this;
-    assert.equal(await page.locator("img, blink").count(), 0, `${kind} has a user's markup`);
+    assert.equal(await page.locator("img:not(.photo), blink").count(), 0, `${kind} has a user's markup`);
     if (inspected.has(kind)) return;
     inspected.add(kind);
     await page.evaluate(axe);

@@ -5,6 +5,7 @@ import { readFileSync } from "node:fs";
 import { request } from "node:http";
 import { User, addressOf, explorer, keyOf, net, run, wmall } from "./driver.mjs";
 import { holdWmall } from "./equity.mjs";
+import { shopInTheMall } from "./mall.mjs";
 
 const MARKUP = "<img src=x onerror=alert(1)><blink>";
 const [tea, noodle] = [addressOf("merchant-1"), addressOf("merchant-2")];
@@ -187,5 +188,6 @@ await run(async () => {
   await tryEachRole(alice, payment, await govern(shop));
   await shop.open(shopPath);
   await shop.inspect("merchant console");
+  await shopInTheMall(alice, shop, MARKUP);
   await holdWmall(shop, MARKUP);
 });

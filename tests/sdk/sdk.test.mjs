@@ -8,6 +8,7 @@ import { syncBuiltinESMExports } from "node:module";
 import { json } from "node:stream/consumers";
 import { test } from "node:test";
 import { Client, Key, encodeAction, encodeTransaction, parseAccount, parseAmount, showAmount } from "wmall";
+import { addressObject, openAddress, sealAddress } from "wmall";
 import { decode, encode } from "wmall/codec";
 import { MODULES } from "wmall/generated";
 
@@ -206,4 +207,26 @@ test("orders, dividends and votes", async () => {
   assert.equal(await chain.balance(alice.address, "WMALL"), 5_000_000n);
   await assert.rejects(chain.claimDividends(shop), { code: "no_effect", message: /no dividends/ });
   await assert.rejects(chain.vote(shop, 1n, { approves: true }), { code: "no_effect", message: /association/ });
+});
+
+test("the mall", async () => {
+  const [buyer, bucket] = [Key.generate(), "addresses"];
+  await chain.openShop(shop, { addressBucket: bucket });
+  const details = { code: "js", name: "Node mug", category: "Mugs", attributes: [], return_days: 7, description: null, images: [] };
+  await chain.listProducts(shop, [{ details, variants: [{ sku: "js", name: "", price: 20_000n, limit: null, stock: 1 }] }]);
+  assert.equal((await chain.search("node mugs")).offers[0].variants[0].price, "20000");
+  await chain.bid(shop, "js", 1_000_000n, { keyword: "node" });
+  await chain.transfer(shop, buyer.address, "POINT", 50_000n);
+  const address = await sealAddress(await chain.shop(shop.address), buyer.address, "1 Café Row");
+  const buy = (options) => chain.buy(buyer, shop.address, [["js", 1]], { maxTotal: 20_000n, ...options });
+  await assert.rejects(buy({ maxTotal: 19_999n }), { code: "terms_changed" });
+  const number = await buy({ address, reference: "r" });
+  assert.equal(await buy({ reference: "r" }), number);
+  await assert.rejects(buy({}), { code: "out_of_stock" });
+  await chain.updateOrder(shop, number, "accept");
+  const [order, [line]] = await chain.mallOrder(number);
+  assert.deepEqual([order.state, line.sku, addressObject(order)], ["accepted", "js", { bucket, name: address.name }]);
+  assert.equal(await openAddress(order, address.data, shop.addressSecret()), "1 Café Row");
+  await assert.rejects(openAddress(order, address.data, buyer.addressSecret()), { code: "denied" });
+  writeFileSync("js.address", `${number} ${address.name} ${show(address.data)}`);
 });

@@ -17,12 +17,15 @@ from wmall import (
     Client,
     Key,
     WmallError,
+    address_object,
     codec,
     encode_action,
     encode_transaction,
     generated,
+    open_address,
     parse_account,
     parse_amount,
+    seal_address,
     show_amount,
 )
 
@@ -241,6 +244,27 @@ class Online(Case):
         self.assertEqual(self.chain.balance(self.alice.address, "WMALL"), 5_000_000)
         self.assertIn("no dividends", self.fails("no_effect", self.chain.claim_dividends, self.bob).message)
         self.assertIn("association", self.fails("no_effect", self.chain.vote, SHOP, 1, approves=True).message)
+
+    def test_the_mall(self):
+        chain, alice, bucket = self.chain, self.alice, "addresses"
+        chain.open_shop(SHOP, address_bucket=bucket)
+        details = {"code": "py", "name": "Python mug", "category": "Mugs", "attributes": [], "return_days": 7}
+        variant = {"sku": "py", "name": "", "price": 20_000, "limit": None, "stock": 1}
+        chain.list_products(SHOP, [{"details": {**details, "description": None, "images": []}, "variants": [variant]}])
+        self.assertEqual(chain.search("python mugs")["offers"][0]["variants"][0]["price"], "20000")
+        chain.bid(SHOP, "py", 1_000_000, keyword="python")
+        chain.transfer(SHOP, alice.address, "POINT", 50_000)
+        sealed = seal_address(chain.shop(SHOP.address), alice.address, "1 Café Row")
+        goods = (alice, SHOP.address, [("py", 1)])
+        self.fails("terms_changed", chain.buy, *goods, max_total=19_999)
+        [number] = {chain.buy(*goods, max_total=20_000, address=sealed, reference="r") for _ in range(2)}
+        self.fails("out_of_stock", chain.buy, *goods, max_total=20_000)
+        chain.update_order(SHOP, number, "accept")
+        order, [line] = chain.mall_order(number)
+        self.assertEqual((order["state"], line["sku"], address_object(order)), ("accepted", "py", (bucket, sealed.name)))
+        self.assertEqual(open_address(order, sealed.data, SHOP.address_secret()), "1 Café Row")
+        self.fails("denied", open_address, order, sealed.data, alice.address_secret())
+        Path("python.address").write_text(f"{number} {sealed.name} {text(sealed.data)}")
 
     def test_reads_never_go_back_in_time(self):
         self.fund()

@@ -88,7 +88,14 @@ const EDGES: &[(&str, &[&str])] = &[
     ("wmall-gateway", &["wmall-proto", "wmall-manifest", "wmall-client", "wmall-transport", "wmall-runtime"]),
     (
         "wmall-till",
-        &["wmall-chain-api", "wmall-chain-runtime", "wmall-client", "wmall-ledger", "wmall-runtime"],
+        &[
+            "wmall-chain-api",
+            "wmall-chain-runtime",
+            "wmall-client",
+            "wmall-ledger",
+            "wmall-proto",
+            "wmall-runtime",
+        ],
     ),
     (
         "wmall-explorer",

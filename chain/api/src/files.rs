@@ -5,6 +5,8 @@ use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
+use crate::encoded::Hex;
+
 /// An error reading or writing a key, token or genesis file.
 #[derive(Debug, thiserror::Error)]
 pub enum FileError {
@@ -55,4 +57,14 @@ pub(crate) fn write_new(path: &Path, text: &str, mode: u32) -> Result<(), FileEr
         }
     };
     write().map_err(at(path))
+}
+
+/// Reads a file that [`write_secret`] wrote with this first line. `why` describes any other file.
+pub(crate) fn read_secret(path: &Path, head: &str, why: &str) -> Result<[u8; 32], FileError> {
+    let secret = read_key(path)?.strip_prefix(head).and_then(|hex| hex.trim().parse().ok());
+    secret.map(|Hex(secret)| secret).ok_or_else(|| malformed(path, why))
+}
+
+pub(crate) fn write_secret(path: &Path, head: &str, secret: [u8; 32]) -> Result<(), FileError> {
+    write_new(path, &format!("{head}\n{}\n", Hex(secret)), 0o600)
 }

@@ -6,6 +6,7 @@
 #![warn(missing_docs)]
 
 mod activity;
+mod address_secret;
 mod amount;
 mod conditions;
 mod decoded;
@@ -22,6 +23,7 @@ mod units;
 mod views;
 
 pub use activity::{ActivityEntry, ActivityFilter, ActivityView, ChangeView, Direction, Feed};
+pub use address_secret::AddressSecret;
 pub use amount::{parse_amount, show_amount};
 pub use conditions::{ArchiveView, DiskView, RejoinView};
 pub use decoded::{DecodedEvent, DecodedReceipt, DecodedTransaction, DecodedView};

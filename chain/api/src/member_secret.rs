@@ -4,8 +4,7 @@ use std::path::Path;
 
 use wmall_chain_runtime::points::MemberId;
 
-use crate::encoded::Hex;
-use crate::files::{FileError, malformed, read_key, write_new};
+use crate::files::{FileError, read_secret, write_secret};
 use crate::key_file::KeyFile;
 
 const HEAD: &str = "wmall member secret 1";
@@ -22,15 +21,12 @@ impl MemberSecret {
 
     /// Reads a file that [`Self::save`] wrote.
     pub fn load(path: &Path) -> Result<Self, FileError> {
-        let secret = read_key(path)?.strip_prefix(HEAD).and_then(|hex| hex.trim().parse().ok());
-        secret
-            .map(|Hex(secret)| Self(secret))
-            .ok_or_else(|| malformed(path, "not a member secret; `wmall points secret` saves one"))
+        read_secret(path, HEAD, "not a member secret; `wmall points secret` saves one").map(Self)
     }
 
     /// Writes the secret to a new file with mode 0600. Fails if the file exists.
     pub fn save(&self, path: &Path) -> Result<(), FileError> {
-        write_new(path, &format!("{HEAD}\n{}\n", Hex(self.0)), 0o600)
+        write_secret(path, HEAD, self.0)
     }
 
     /// Returns the public value that identifies the secret on the chain.

@@ -280,7 +280,9 @@ impl Execution<'_> {
         let new_leaves = state.new_leaves();
         let fee = rule.fee(bytes, new_leaves);
         let code = match done {
-            Ok(_) if new_leaves > 0 && is_barred(state, fee) => Fault::NotPermitted as u16,
+            Ok(_) if new_leaves > 0 && is_barred(state, fee) && !runtime.is_follow_up(&unsigned.body) => {
+                Fault::NotPermitted as u16
+            }
             Ok(_) if fee > unsigned.max_fee => FEE_TOO_LOW,
             Ok(mut events) => match self.pay(state, (payer, &id), fee) {
                 Ok(paid) => {

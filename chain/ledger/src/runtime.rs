@@ -45,6 +45,11 @@ pub trait Runtime {
         false
     }
 
+    /// Whether a restricted chain lets an existing account add state with this body, without a fee or a permit.
+    fn is_follow_up(&self, _body: &Body) -> bool {
+        false
+    }
+
     /// Returns the parameters of the ledger and of all modules.
     fn parameters(&self) -> &[ModuleParameter] {
         &[RESTRICTED]

@@ -8,6 +8,7 @@ use wmall_ledger::{
 use crate::assets::{self, Assets};
 use crate::audience::{Audience, Viewer};
 use crate::exchange::{self, Exchange, RATES};
+use crate::mall::Mall;
 use crate::members::{MEMBERS, ROSTER};
 use crate::module::act_in;
 use crate::payments::REFERENCES;
@@ -17,7 +18,7 @@ use crate::registry::accounts;
 use crate::reserve::{BASKET, GATEWAYS};
 use crate::settlement::{DEPOSITS, STATEMENTS};
 use crate::wmall::{EQUITY_MODULE, HANDED_OVER, LISTED, WMALL};
-use crate::{equity, gov, market};
+use crate::{equity, gov, mall, market};
 
 /// How much of a transaction a caller may see.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,7 +36,7 @@ impl Viewer {
     /// executed.
     pub fn sight(&self, unsigned: Option<&Unsigned>, receipt: Option<&Receipt>) -> Sight {
         let sees = |account: &AccountId| self.may_see(Audience::Account(*account));
-        // Auctions, releases and rewards pay many accounts in one scheduled action.
+        // Auctions, releases, rewards and orders pay many accounts in one scheduled action.
         let is_of_wmall = |event| matches!(event, LedgerEvent::Scheduled { module: EQUITY_MODULE.., .. });
         let is_shared = receipt.is_some_and(|receipt| receipt.ledger_events().any(is_of_wmall));
         let (audience, is_batch) = unsigned.map_or((Audience::Auditors, is_shared), audience_of_action);
@@ -93,6 +94,8 @@ impl Viewer {
             gov::CANDIDATES.key(&()),
             gov::ELECTION.key(&()),
             gov::PROPOSALS.key(&first),
+            mall::SHOPS.key(&nobody),
+            mall::PRODUCTS.key(&first),
         ];
         if self.is_auditor
             || public.iter().any(is_in)
@@ -100,7 +103,15 @@ impl Viewer {
         {
             return Ok(true);
         }
-        let group = Position(key.last_chunk().copied().map_or(0, u128::from_be_bytes) >> 96);
+        let at = key.last_chunk().copied().map_or(0, u128::from_be_bytes);
+        if is_in(&mall::ORDERS.key(&first)) || is_in(&mall::LINES.key(&first)) {
+            // That an order does not exist is no secret.
+            return Ok(state.get(&mall::ORDERS, &Position(at))?.is_none_or(|order| {
+                [order.buyer, order.merchant].iter().any(|party| self.accounts.contains(party))
+                    || self.governs && order.entered_ms(mall::OrderState::Disputed).is_some()
+            }));
+        }
+        let group = Position(at >> 96);
         let owner = match () {
             () if is_in(&STATEMENTS.key(&first)) => state.get(&ROSTER, &group)?,
             () if is_in(&CARDS.key(&first)) => state.get(&MERCHANTS, &group)?,
@@ -114,6 +125,10 @@ impl Viewer {
 fn audience_of_action(Unsigned { sender, body, .. }: &Unsigned) -> (Audience, bool) {
     if let Some(points::Act::Record { merchant, entries }) = act_in::<Points>(body) {
         return (Audience::Account(merchant), entries.len() > 1);
+    }
+    // A step that closes an order also pays its referrer, who must not learn the buyer.
+    if let Some(mall::Act::Update { .. }) = act_in::<Mall>(body) {
+        return (Audience::Auditors, true);
     }
     match (act_in::<Assets>(body), act_in::<Exchange>(body)) {
         (Some(assets::Act::Transfer { outputs, .. }), _) => (Audience::Auditors, outputs.len() > 1),

@@ -116,6 +116,9 @@ pub fn error_code(result: u16) -> &'static str {
         1104 => "slippage",
         1201 => "empty_deposit",
         1202 => "deposit_overdue",
+        1703 => "out_of_stock",
+        1705 => "terms_changed",
+        1708 => "wrong_state",
         _ => "no_effect",
     }
 }

@@ -18,6 +18,7 @@
 //! | 14 | [`rewards`] | 3 | rewards validators, merchants, communities and data nodes |
 //! | 15 | [`market`] | 3 | clears limit orders in auctions; swaps, buyback and the treasury's offer |
 //! | 16 | [`gov`] | 3 | elects the validators, and decides on proposals |
+//! | 17 | [`mall`] | 3 | keeps catalogues, orders with their escrow, ratings and advertising |
 
 #![warn(missing_docs)]
 #![cfg_attr(
@@ -43,6 +44,7 @@ pub mod exchange;
 pub mod gov;
 pub mod issuers;
 pub mod keys;
+pub mod mall;
 pub mod market;
 pub mod members;
 mod module;

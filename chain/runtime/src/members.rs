@@ -12,7 +12,7 @@ use crate::audience::Audience;
 use crate::codes::{Code, Failure};
 use crate::module::{Module, NoSection, call, decoded, emit, is_text, page, require};
 use crate::point::{
-    MEMBERS_MODULE, PAGE, POINTS_MODULE, SETTLEMENT_MODULE, count_today, position, positions,
+    MALL_MODULE, MEMBERS_MODULE, PAGE, POINTS_MODULE, SETTLEMENT_MODULE, count_today, position, positions,
 };
 use crate::wmall::{Electorate, HANDED_OVER};
 
@@ -413,7 +413,7 @@ impl Module for Members {
 
     /// Serves [`spend`].
     fn serve(caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Result<(), Failure> {
-        if ![POINTS_MODULE, SETTLEMENT_MODULE].contains(&caller) {
+        if ![POINTS_MODULE, SETTLEMENT_MODULE, MALL_MODULE].contains(&caller) {
             return Err(Fault::Forbidden.into());
         }
         let (merchant, units) = decoded(request)?;

@@ -93,6 +93,12 @@ pub(crate) trait Module: Sync {
         false
     }
 
+    /// Whether the action continues something that was already paid for or permitted. A restricted chain lets it add
+    /// state, so the module must bound how often it can succeed.
+    fn is_follow_up(_: &Self::Act) -> bool {
+        false
+    }
+
     /// Returns who decides on this action of the council in a proposal, or `None` if it cannot be proposed.
     fn electorate(_: &Self::Act) -> Option<Electorate> {
         None
@@ -201,6 +207,7 @@ pub(crate) trait AnyModule: Sync {
     fn named(&self, payload: &[u8]) -> Vec<AccountId>;
     fn outgoing(&self, payload: &[u8], asset: AssetId) -> u64;
     fn needs_permit(&self, payload: &[u8]) -> bool;
+    fn is_follow_up(&self, payload: &[u8]) -> bool;
     fn is_duty(&self, unsigned: &Unsigned) -> bool;
     fn electorate(&self, payload: &[u8]) -> Option<Electorate>;
     fn act_json(&self, payload: &[u8]) -> Option<Value>;
@@ -286,6 +293,10 @@ impl<M: Module> AnyModule for M {
 
     fn needs_permit(&self, payload: &[u8]) -> bool {
         decode(payload).is_ok_and(|act| <M as Module>::needs_permit(&act))
+    }
+
+    fn is_follow_up(&self, payload: &[u8]) -> bool {
+        decode(payload).is_ok_and(|act| <M as Module>::is_follow_up(&act))
     }
 
     fn is_duty(&self, unsigned: &Unsigned) -> bool {

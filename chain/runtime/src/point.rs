@@ -12,6 +12,7 @@ pub(crate) const POINTS_MODULE: u16 = 9;
 pub(crate) const RESERVE_MODULE: u16 = 10;
 pub(crate) const EXCHANGE_MODULE: u16 = 11;
 pub(crate) const SETTLEMENT_MODULE: u16 = 12;
+pub(crate) const MALL_MODULE: u16 = 17;
 
 /// The id of POINT, once the council has created it.
 pub const POINT: Table<(), AssetId> = Table::new(RESERVE_MODULE, "point");

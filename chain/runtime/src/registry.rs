@@ -16,7 +16,7 @@ use crate::codes::{Code, MEANINGS};
 use crate::module::{AnyModule, QueryError};
 use crate::wmall::{Electorate, NEEDS_PROPOSAL, is_handed_over};
 use crate::{
-    assets, council, duties, equity, exchange, gov, issuers, keys, market, members, payments, points,
+    assets, council, duties, equity, exchange, gov, issuers, keys, mall, market, members, payments, points,
     records, reserve, rewards, settlement,
 };
 
@@ -37,6 +37,7 @@ const MODULES: &[&dyn AnyModule] = &[
     &rewards::Rewards,
     &market::Market,
     &gov::Gov,
+    &mall::Mall,
 ];
 /// The name of module 0 in JSON and in `chain.toml`.
 const LEDGER: &str = "ledger";
@@ -90,6 +91,10 @@ impl Runtime for Modules {
 
     fn needs_permit(&self, body: &Body) -> bool {
         find(body.module).is_ok_and(|module| module.needs_permit(&body.payload))
+    }
+
+    fn is_follow_up(&self, body: &Body) -> bool {
+        find(body.module).is_ok_and(|module| module.is_follow_up(&body.payload))
     }
 
     fn parameters(&self) -> &[ModuleParameter] {

@@ -8,7 +8,7 @@ use wmall_ledger::{AccountId, AssetId, Body, Context, ModuleParameter, Table, en
 use wmall_rbft::{PublicKey, Quorum};
 
 use crate::codes::Failure;
-use crate::point::{BPS, pay_fee, point};
+use crate::point::{BPS, MALL_MODULE, pay_fee, point};
 
 pub(crate) const EQUITY_MODULE: u16 = 13;
 pub(crate) const REWARDS_MODULE: u16 = 14;
@@ -50,9 +50,12 @@ pub(crate) const CLEARING: &str = "clearing";
 pub(crate) const BUYBACK: &str = "buyback";
 pub(crate) const LOCKS: &str = "locks";
 pub(crate) const PROPOSAL_DEPOSITS: &str = "proposals";
+pub(crate) const ESCROW: &str = "escrow";
+pub(crate) const STAKES: &str = "stakes";
+pub(crate) const BIDS: &str = "bids";
 
 /// Returns the accounts of these modules that no key signs for, each with a name for people.
-pub fn module_accounts() -> [(AccountId, &'static str); 10] {
+pub fn module_accounts() -> [(AccountId, &'static str); 13] {
     [
         (pot(EQUITY_MODULE, UNRELEASED), "the unreleased WMALL"),
         (pot(EQUITY_MODULE, INCOME), "the network's income"),
@@ -64,6 +67,9 @@ pub fn module_accounts() -> [(AccountId, &'static str); 10] {
         (pot(MARKET_MODULE, BUYBACK), "the buyback"),
         (pot(GOV_MODULE, LOCKS), "the locked WMALL"),
         (pot(GOV_MODULE, PROPOSAL_DEPOSITS), "the deposits of proposals"),
+        (pot(MALL_MODULE, ESCROW), "the escrow of orders"),
+        (pot(MALL_MODULE, STAKES), "the shops' stakes"),
+        (pot(MALL_MODULE, BIDS), "the bids for advertising"),
     ]
 }
 

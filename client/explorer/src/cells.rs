@@ -34,6 +34,11 @@ pub(crate) fn transaction(id: TransactionId) -> Cell {
     Cell::new(short(&id.to_string()), id.to_string()).class("id").link(format!("/transactions/{id}"))
 }
 
+/// An order of the mall.
+pub(crate) fn order(id: u64) -> Cell {
+    Cell::new(format!("Order {id}"), id).link(format!("/orders/{id}"))
+}
+
 /// Text that users have written, which may be one long word.
 pub(crate) fn words(text: impl ToString) -> Cell {
     Cell::text(text).class("words")

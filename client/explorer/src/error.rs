@@ -2,8 +2,10 @@
 
 use axum::http::StatusCode;
 use serde_json::{Value, json};
-use wmall_client::ChainError;
+use wmall_client::{ChainError, ClientError};
 use wmall_dashboard::{Block, Cell, Document};
+use wmall_proto::ErrorCode;
+use wmall_till::TillError;
 
 #[derive(Debug, Clone)]
 pub(crate) struct PageError {
@@ -37,6 +39,23 @@ pub(crate) fn denied(reason: &str, hint: &'static str) -> PageError {
 pub(crate) fn unavailable(code: &'static str, reason: impl ToString) -> PageError {
     let hint = "Try again in a moment. If this persists, tell the operator; `wmall chain status` shows the validators.";
     PageError { status: StatusCode::SERVICE_UNAVAILABLE, code, reason: reason.to_string(), hint }
+}
+
+/// Converts the error of looking up something that the user has typed.
+pub(crate) fn mistyped(error: ChainError) -> PageError {
+    if let ChainError::NotFound(why) = error { invalid(why) } else { error.into() }
+}
+
+/// Converts an importer's error, and names the form's fields in place of the command's options.
+pub(crate) fn invalid_file(why: TillError) -> PageError {
+    let hint = if let TillError::Invalid { hint, .. } = why { format!("; {hint}") } else { String::new() };
+    let reason = format!("{why}{hint}")
+        .replace("--columns", "\"Other column names\"")
+        .replace("--decimal point or --decimal comma", "\"Decimal mark\"");
+    PageError {
+        code: "invalid_file",
+        ..invalid(reason).hint("Nothing was sent. Correct it, and choose any file again.")
+    }
 }
 
 /// Makes a message a sentence.
@@ -81,6 +100,21 @@ impl From<ChainError> for PageError {
             ChainError::NotProven(_) => unavailable("corrupt", error),
             ChainError::Unreachable(_) => unavailable("unreachable", error),
             _ => unavailable("bad_config", error),
+        }
+    }
+}
+
+impl From<ClientError> for PageError {
+    fn from(error: ClientError) -> Self {
+        let (code, reason) = (
+            error.code(),
+            if error.hint().is_empty() { error.to_string() } else { format!("{error}; {}", error.hint()) },
+        );
+        match code {
+            ErrorCode::Denied => denied(&reason, "Ask the store's operator or the merchant for access."),
+            ErrorCode::OutOfBounds | ErrorCode::BadRequest => invalid(reason),
+            _ => unavailable(code.as_str(), reason)
+                .hint("Try again in a moment. If this persists, tell the store's operator."),
         }
     }
 }

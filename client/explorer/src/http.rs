@@ -11,7 +11,7 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header}
 use axum::response::{AppendHeaders, Html, IntoResponse, Redirect, Response};
 use futures_util::future::BoxFuture;
 use tokio::sync::Semaphore;
-use wmall_dashboard::{Document, Frame, SCRIPT, SCRIPT_PATH, STYLE, STYLE_PATH};
+use wmall_dashboard::{Block, Document, Field, Form, Frame, SCRIPT, SCRIPT_PATH, STYLE, STYLE_PATH};
 use wmall_runtime::Bounded;
 
 use crate::error::{PageError, Result, invalid, unavailable};
@@ -21,9 +21,9 @@ pub(crate) const CONNECTIONS: (usize, Duration) = (256, Duration::from_secs(600)
 /// Number of requests that are served concurrently. Others wait, within [`TIMEOUT`].
 const CONCURRENT: usize = 16;
 const TIMEOUT: Duration = Duration::from_secs(45);
-const MAX_FORM: usize = 16 << 10;
+const MAX_FORM: usize = 256 << 10;
 const MAX_UPLOAD: usize = 64 << 20;
-const POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; img-src data:; \
+const POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; img-src 'self' data:; \
                       frame-ancestors 'none'; base-uri 'none'; form-action 'self'";
 
 /// The parameters of a query string or of a form.
@@ -49,6 +49,22 @@ impl Params {
 
     pub(crate) fn get<T: FromStr<Err: ToString>>(&self, name: &str) -> Result<T> {
         self.optional(name)?.ok_or_else(|| invalid(format!("the field {name:?} is empty")))
+    }
+
+    /// Returns a form that filters a page, with these values in its fields.
+    pub(crate) fn filter(
+        &self,
+        path: impl Into<String>,
+        fields: impl IntoIterator<Item = Field>,
+        button: &'static str,
+    ) -> Block {
+        let fill = |field: Field| Field { value: self.text(field.name).into(), is_optional: true, ..field };
+        Block::Form(Form {
+            action: path.into(),
+            is_post: false,
+            fields: fields.into_iter().map(fill).collect(),
+            button,
+        })
     }
 
     /// Returns `path` with these parameters, after `changes`. Empty values are left out.
@@ -152,6 +168,10 @@ impl Request {
                 ([(header::CONTENT_TYPE, kind), (header::CONTENT_DISPOSITION, &disposition)], bytes)
                     .into_response()
             }
+            Ok(Reply::Image(kind, bytes)) => {
+                ([(header::CONTENT_TYPE, kind), (header::CACHE_CONTROL, "max-age=300")], bytes)
+                    .into_response()
+            }
             Ok(Reply::WithCookie(cookie, reply)) => {
                 (AppendHeaders([(header::SET_COOKIE, cookie)]), self.respond(Ok(*reply), frame))
                     .into_response()
@@ -167,6 +187,8 @@ pub(crate) enum Reply {
     Redirect(String),
     /// A download with its name, which has no text of users.
     File(String, Vec<u8>),
+    /// An image with its media type.
+    Image(&'static str, Vec<u8>),
     WithCookie(String, Box<Reply>),
 }
 
@@ -219,7 +241,7 @@ pub(crate) async fn serve(listener: Bounded, handler: Arc<impl Handler>) -> io::
             (header::REFERRER_POLICY, "same-origin"),
             (header::CACHE_CONTROL, "no-store"),
         ] {
-            response.headers_mut().insert(name, HeaderValue::from_static(value));
+            response.headers_mut().entry(name).or_insert(HeaderValue::from_static(value));
         }
         response
     };

@@ -9,6 +9,7 @@ mod cells;
 mod error;
 mod explorer;
 mod http;
+mod mall_words;
 mod names;
 mod pages;
 mod sign_in;

@@ -9,6 +9,7 @@ use jsonrpsee_ws_client::WsClient;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use wmall_chain_api::{ChainApiClient, StatusView};
+use wmall_chain_runtime::mall::Query;
 use wmall_chain_runtime::members::Offices;
 use wmall_chain_runtime::{Audience, Viewer};
 use wmall_client::{ChainClient, Client};
@@ -19,7 +20,7 @@ use wmall_ledger::AssetId;
 use wmall_runtime::clock::now_ms;
 
 use crate::cells::account_path;
-use crate::error::{Result, denied};
+use crate::error::{Result, denied, unavailable};
 use crate::names::{self, Names, short};
 
 /// The time between two polls of all validators.
@@ -34,7 +35,7 @@ pub(crate) type Statuses = Vec<(String, Option<StatusView>)>;
 
 pub(crate) struct Site {
     pub(crate) chain: Arc<ChainClient>,
-    /// The cluster that has the chain's archive, if the configuration has an identity for it.
+    /// The cluster that has the chain's archive and the mall's files, if the configuration has an identity for it.
     pub(crate) store: Option<Client>,
     rpc: Mutex<Option<Arc<WsClient>>>,
     /// The names, the height at which they were read, and the earliest time to read them again.
@@ -52,6 +53,11 @@ impl Site {
     pub(crate) fn new(chain: ChainClient, store: Option<Client>) -> Self {
         let (rpc, names, statuses, sent_height) = Default::default();
         Self { chain: chain.into(), store, rpc, names, statuses, sent_height }
+    }
+
+    pub(crate) fn required_store(&self) -> Result<&Client> {
+        let hint = "Open the wallet with a client configuration that has a certificate for the store.";
+        self.store.as_ref().ok_or_else(|| unavailable("bad_config", "this needs the store").hint(hint))
     }
 
     /// Polls the validators until the future is dropped.
@@ -142,6 +148,10 @@ impl Visit<'_> {
         names::query(&self.rpc, module, query).await
     }
 
+    pub(crate) async fn mall<T: DeserializeOwned>(&self, query: Query) -> Result<T> {
+        self.query("mall", json!(query)).await
+    }
+
     pub(crate) fn require(&self, audience: Audience) -> Result<()> {
         let hint = match self.viewer.accounts.is_empty() {
             true => "Sign in with a key that may see it.",
@@ -167,10 +177,17 @@ impl Visit<'_> {
         )
     }
 
+    fn has_protocol_3(&self) -> bool {
+        self.status.protocol.as_ref().is_some_and(|protocol| protocol.current >= 3)
+    }
+
+    pub(crate) fn has_mall(&self) -> bool {
+        self.has_protocol_3() && self.names.point().is_some()
+    }
+
     /// Whether the chain has a market for this asset.
     pub(crate) fn is_traded(&self, asset: AssetId) -> bool {
-        self.status.protocol.as_ref().is_some_and(|protocol| protocol.current >= 3)
-            && (self.names.wmall() == Some(asset) || self.names.program_of(asset).is_some())
+        self.has_protocol_3() && (self.names.wmall() == Some(asset) || self.names.program_of(asset).is_some())
     }
 
     /// Returns the merchants that the caller is, or works for.
@@ -185,6 +202,7 @@ impl Visit<'_> {
         let public = [("Blocks", "/blocks"), ("Assets", "/assets"), ("Members", "/members")];
         let mut pages =
             Vec::from_iter(home.into_iter().chain(public).map(|(label, path)| (label, path.to_string())));
+        pages.extend(self.has_mall().then(|| ("Mall", "/mall".into())));
         pages.extend(self.names.wmall().map(|_| ("WMALL", "/equity".into())));
         pages.extend(
             self.merchants()

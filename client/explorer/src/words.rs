@@ -413,6 +413,7 @@ impl Teller<'_> {
             "equity" => self.equity(&decode(payload).ok()?),
             "market" => self.market(&decode(payload).ok()?),
             "gov" => self.gov(&decode(payload).ok()?),
+            "mall" => crate::mall_words::describe(self.names, &decode(payload).ok()?, self.done.is_some()),
             "council" => Some(self.council(decode(payload).ok()?)),
             _ => None,
         }
@@ -489,6 +490,7 @@ fn module_event(names: &Names, event: &Event) -> Option<String> {
             };
             format!("An entry of {} recorded{debt}", names.amount(asset, units))
         }
+        ("mall", ..) => format!("Order {} is {}", fields["order"], fields["state"].as_str()?),
         ("settlement", ..) => format!("Statement {} of {} {kind}", fields["period"], merchant()?),
         _ if kind == "repeated" => "The reference was used before, so nothing changed".into(),
         _ => format!("Event of the module {module}: {}", kind.replace('_', " ")),

@@ -1,7 +1,10 @@
 /** The client: the reads of `Reader`, and the calls that send transactions. */
 
+import { x25519 } from "@noble/curves/ed25519.js";
+import type { SealedAddress } from "./delivery.js";
 import { WmallError } from "./errors.js";
-import { RESULT_CODES, type Action, type MarketSide } from "./generated.js";
+import { RESULT_CODES } from "./generated.js";
+import type { Action, MallConversion, MallListing, MallStep, MarketSide } from "./generated.js";
 import type { Key, MemberSecret } from "./keys.js";
 import { Network } from "./network.js";
 import { Reader, type AssetName } from "./reader.js";
@@ -20,6 +23,18 @@ export type Award = { reference: string } & (
   | { account: string; member?: undefined }
   | { member: string; secret?: MemberSecret; account?: undefined }
 );
+
+/** The limits and the extras of an order in the mall. */
+export interface PurchaseOptions {
+  /** The most units of POINT to pay. */
+  maxTotal: bigint;
+  minReturnDays?: number;
+  /** The points to sell first. */
+  convert?: MallConversion[];
+  address?: SealedAddress;
+  referrer?: string;
+  reference?: string;
+}
 
 /** A client of one chain. It holds no connection. Quantities are whole numbers of an asset's smallest unit. */
 export class Client extends Reader {
@@ -107,5 +122,48 @@ export class Client extends Reader {
   /** Votes on a proposal, in place of an earlier vote. */
   async vote(key: Key, proposal: bigint, { approves }: { approves: boolean }): Promise<Executed> {
     return this.execute(key, { gov: { vote: { proposal, approves } } });
+  }
+
+  /** Opens the merchant's shop and pays its stake, or replaces its terms. `earn` is in units of points per POINT. */
+  async openShop(
+    key: Key,
+    { addressBucket = "", referralBps = 0, earn = 0n }: { addressBucket?: string; referralBps?: number; earn?: bigint } = {},
+  ): Promise<Executed> {
+    const address_key = x25519.getPublicKey(key.addressSecret());
+    return this.execute(key, { mall: { open: { address_key, address_bucket: addressBucket, referral_bps: referralBps, earn } } });
+  }
+
+  /** Adds or changes up to 64 products. Finance staff must name the `merchant`. */
+  async listProducts(key: Key, products: MallListing[], { merchant = key.address }: { merchant?: string } = {}): Promise<Executed> {
+    return this.execute(key, { mall: { list: { merchant, products } } });
+  }
+
+  /** Orders quantities of SKUs, and returns the order's number. With a reference, a retry returns the same one. */
+  async buy(key: Key, merchant: string, lines: [string, number][], options: PurchaseOptions): Promise<bigint> {
+    const { maxTotal, minReturnDays = 0, convert = [], address, referrer = null, reference = "" } = options;
+    const goods = lines.map(([sku, quantity]) => ({ sku, quantity }));
+    const limits = { max_total: maxTotal, min_return_days: minReturnDays };
+    const place = { merchant, lines: goods, ...limits, convert, address: address?.digest ?? null, referrer, reference };
+    const done = await this.execute(key, { mall: { place } });
+    const first = done.isRepeat ? await this.tableEntry("payments.references", [key.address, reference]) : null;
+    for (const event of (first ? await this.transaction(first.transaction) : done).events) {
+      if ("mall" in event) return event.mall.order.order;
+    }
+    throw new WmallError("not_found", "the receipt names no order");
+  }
+
+  /** Takes a step for an order of the mall, such as `"accept"` or `{ ship: { tracking: "" } }`. */
+  async updateOrder(key: Key, order: bigint, step: MallStep): Promise<Executed> {
+    return this.execute(key, { mall: { update: { order, step } } });
+  }
+
+  /** Bids units of WMALL to advertise a product code in the next period, with a keyword or else a banner. */
+  async bid(
+    key: Key,
+    product: string,
+    units: bigint,
+    { keyword, merchant = key.address }: { keyword?: string; merchant?: string } = {},
+  ): Promise<Executed> {
+    return this.execute(key, { mall: { bid: { merchant, target: keyword === undefined ? "banner" : { keyword }, product, units } } });
   }
 }

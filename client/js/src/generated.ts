@@ -140,6 +140,66 @@ export type IssuersEvent =
   | { issuer_changed: { asset: number; issuer: string } }
   | { frozen: { asset: number; account: string; frozen: boolean } };
 export type KeysSetKeys = { keys: Array<Uint8Array>; threshold: number };
+export type MallTerms = { address_key: Uint8Array; address_bucket: string; referral_bps: number; earn: bigint };
+export type MallAttribute = { name: string; value: string };
+export type MallDetails = { code: string; name: string; category: string; attributes: Array<MallAttribute>; return_days: number; description: Uint8Array | null; images: Array<Uint8Array> };
+export type MallVariant = { sku: string; name: string; price: bigint | null; limit: number | null; stock: number | null };
+export type MallListing = { details: MallDetails; variants: Array<MallVariant> };
+export type MallStockChange =
+  | { add: number }
+  | { remove: number }
+  | { set: number };
+export type MallUnits = { sku: string; quantity: number };
+export type MallConversion = { merchant: string; units: bigint; limit: bigint };
+export type MallPurchase = { merchant: string; lines: Array<MallUnits>; max_total: bigint; min_return_days: number; convert: Array<MallConversion>; address: Uint8Array | null; referrer: string | null; reference: string };
+export type MallStep =
+  | "accept"
+  | { reject: { reason: string } }
+  | "cancel"
+  | { ship: { tracking: string } }
+  | "receive"
+  | { return: { lines: Array<MallUnits>; reason: string } }
+  | { refund: { restock: boolean } }
+  | { dispute: { reason: string } }
+  | { rule: { refund: bigint; penalty: bigint; reason: string } }
+  | "close"
+  | { rate: { sku: string; stars: number } };
+export type MallTarget =
+  | "banner"
+  | { keyword: string };
+export type MallAct =
+  | { open: MallTerms }
+  | "close"
+  | "unstake"
+  | { list: { merchant: string; products: Array<MallListing> } }
+  | { delist: { merchant: string; skus: Array<string> } }
+  | { stock: { merchant: string; sku: string; change: MallStockChange; reference: string } }
+  | { place: MallPurchase }
+  | { update: { order: bigint; step: MallStep } }
+  | { bid: { merchant: string; target: MallTarget; product: string; units: bigint } }
+  | { buy_report: { merchant: string; until_ms: bigint; limit: bigint } };
+export type MallOrderState =
+  | "placed"
+  | "accepted"
+  | "shipped"
+  | "received"
+  | "returning"
+  | "disputed"
+  | "closed"
+  | "returned"
+  | "rejected"
+  | "cancelled"
+  | "expired";
+export type MallEvent =
+  | { order: { order: bigint; state: MallOrderState } };
+export type MallDelivery = { bucket: string; digest: Uint8Array };
+export type MallPayout = { proceeds: bigint; fee: bigint; commission: bigint; points: bigint };
+export type MallChange = { state: MallOrderState; at_ms: bigint; note: string };
+export type MallOrder = { id: bigint; buyer: string; merchant: string; state: MallOrderState; deadline_ms: bigint | null; total: bigint; refunded: bigint; delivery: MallDelivery | null; referrer: string | null; fee_bps: number; referral_bps: number; earn: bigint; payout: MallPayout | null; history: Array<MallChange>; timer: bigint };
+export type MallLine = { sku: string; product: number; price: bigint; quantity: number; returning: number; returned: number; return_days: number; stars: number | null; category: bigint; is_limited: boolean };
+export type MallRatings = { count: bigint; stars: bigint };
+export type MallShop = { merchant: string; is_open: boolean; stake: bigint; terms: MallTerms; ratings: MallRatings };
+export type MallProduct = { id: number; merchant: string; details: MallDetails; skus: Array<string>; ratings: MallRatings };
 export type MarketPair = { decimals: number; bids: number; asks: number; auction_ms: bigint | null; auctions: bigint };
 export type MarketSide =
   | "buy"
@@ -257,7 +317,12 @@ export type SettlementLineKind =
   | "deposit"
   | "withdrawal"
   | "payout"
-  | "refund";
+  | "refund"
+  | "sales"
+  | "returns"
+  | "mall_fee"
+  | "commissions"
+  | "proceeds";
 export type SettlementLine = { kind: SettlementLineKind; count: bigint; units: bigint };
 export type SettlementPeriod = { merchant: string; name: string; number: number; from_ms: bigint; until_ms: bigint; opening: bigint; closing: bigint; lines: Array<SettlementLine>; previous: Uint8Array };
 export type SettlementDeposit = { required: bigint; cover_by_ms: bigint | null; withheld: bigint; volumes: Array<bigint>; fee_remainder: bigint; open: SettlementPeriod };
@@ -279,7 +344,8 @@ export type Action =
   | { equity: EquityAct }
   | { rewards: RewardsAct }
   | { market: MarketAct }
-  | { gov: GovAct };
+  | { gov: GovAct }
+  | { mall: MallAct };
 export type DecodedEvent =
   | { ledger: LedgerEvent }
   | { assets: AssetsAssetCreated }
@@ -291,7 +357,8 @@ export type DecodedEvent =
   | { points: PointsEvent }
   | { exchange: ExchangeEvent }
   | { settlement: SettlementEvent }
-  | { gov: GovEvent };
+  | { gov: GovEvent }
+  | { mall: MallEvent };
 
 export interface Types {
   Body: Body;
@@ -359,6 +426,28 @@ export interface Types {
   IssuersAct: IssuersAct;
   IssuersEvent: IssuersEvent;
   KeysSetKeys: KeysSetKeys;
+  MallTerms: MallTerms;
+  MallAttribute: MallAttribute;
+  MallDetails: MallDetails;
+  MallVariant: MallVariant;
+  MallListing: MallListing;
+  MallStockChange: MallStockChange;
+  MallUnits: MallUnits;
+  MallConversion: MallConversion;
+  MallPurchase: MallPurchase;
+  MallStep: MallStep;
+  MallTarget: MallTarget;
+  MallAct: MallAct;
+  MallOrderState: MallOrderState;
+  MallEvent: MallEvent;
+  MallDelivery: MallDelivery;
+  MallPayout: MallPayout;
+  MallChange: MallChange;
+  MallOrder: MallOrder;
+  MallLine: MallLine;
+  MallRatings: MallRatings;
+  MallShop: MallShop;
+  MallProduct: MallProduct;
   MarketPair: MarketPair;
   MarketSide: MarketSide;
   MarketCommission: MarketCommission;
@@ -431,6 +520,10 @@ export interface Tables {
   "gov.proposals": [bigint, GovProposal];
   "gov.roll-call": [null, GovRollCall];
   "gov.presence": [null, Array<GovPresence>];
+  "mall.orders": [bigint, MallOrder];
+  "mall.lines": [bigint, Array<MallLine>];
+  "mall.shops": [string, MallShop];
+  "mall.products": [bigint, MallProduct];
   "market.pairs": [number, MarketPair];
   "market.orders": [bigint, MarketOrder];
   "market.auctions": [bigint, MarketAuction];
@@ -625,6 +718,72 @@ export const LAYOUTS: Record<string, Layout> = {
         "frozen": ["struct", {"asset": "u32", "account": "account", "frozen": "bool"}],
     }],
     "KeysSetKeys": ["struct", {"keys": ["list", ["fixed", 32]], "threshold": "u8"}],
+    "MallTerms": ["struct", {"address_key": ["fixed", 32], "address_bucket": "string", "referral_bps": "u16", "earn": "u64"}],
+    "MallAttribute": ["struct", {"name": "string", "value": "string"}],
+    "MallDetails": ["struct", {"code": "string", "name": "string", "category": "string", "attributes": ["list", "MallAttribute"], "return_days": "u16", "description": ["option", ["fixed", 32]], "images": ["list", ["fixed", 32]]}],
+    "MallVariant": ["struct", {"sku": "string", "name": "string", "price": ["option", "u64"], "limit": ["option", "u32"], "stock": ["option", "u32"]}],
+    "MallListing": ["struct", {"details": "MallDetails", "variants": ["list", "MallVariant"]}],
+    "MallStockChange": ["enum", {
+        "add": "u32",
+        "remove": "u32",
+        "set": "u32",
+    }],
+    "MallUnits": ["struct", {"sku": "string", "quantity": "u32"}],
+    "MallConversion": ["struct", {"merchant": "account", "units": "u64", "limit": "u64"}],
+    "MallPurchase": ["struct", {"merchant": "account", "lines": ["list", "MallUnits"], "max_total": "u64", "min_return_days": "u16", "convert": ["list", "MallConversion"], "address": ["option", ["fixed", 32]], "referrer": ["option", "account"], "reference": "string"}],
+    "MallStep": ["enum", {
+        "accept": "unit",
+        "reject": ["struct", {"reason": "string"}],
+        "cancel": "unit",
+        "ship": ["struct", {"tracking": "string"}],
+        "receive": "unit",
+        "return": ["struct", {"lines": ["list", "MallUnits"], "reason": "string"}],
+        "refund": ["struct", {"restock": "bool"}],
+        "dispute": ["struct", {"reason": "string"}],
+        "rule": ["struct", {"refund": "u64", "penalty": "u64", "reason": "string"}],
+        "close": "unit",
+        "rate": ["struct", {"sku": "string", "stars": "u8"}],
+    }],
+    "MallTarget": ["enum", {
+        "banner": "unit",
+        "keyword": "string",
+    }],
+    "MallAct": ["enum", {
+        "open": "MallTerms",
+        "close": "unit",
+        "unstake": "unit",
+        "list": ["struct", {"merchant": "account", "products": ["list", "MallListing"]}],
+        "delist": ["struct", {"merchant": "account", "skus": ["list", "string"]}],
+        "stock": ["struct", {"merchant": "account", "sku": "string", "change": "MallStockChange", "reference": "string"}],
+        "place": "MallPurchase",
+        "update": ["struct", {"order": "u64", "step": "MallStep"}],
+        "bid": ["struct", {"merchant": "account", "target": "MallTarget", "product": "string", "units": "u64"}],
+        "buy_report": ["struct", {"merchant": "account", "until_ms": "u64", "limit": "u64"}],
+    }],
+    "MallOrderState": ["enum", {
+        "placed": "unit",
+        "accepted": "unit",
+        "shipped": "unit",
+        "received": "unit",
+        "returning": "unit",
+        "disputed": "unit",
+        "closed": "unit",
+        "returned": "unit",
+        "rejected": "unit",
+        "cancelled": "unit",
+        "expired": "unit",
+    }],
+    "MallEvent": ["enum", {
+        "order": ["struct", {"order": "u64", "state": "MallOrderState"}],
+    }],
+    "MallDelivery": ["struct", {"bucket": "string", "digest": ["fixed", 32]}],
+    "MallPayout": ["struct", {"proceeds": "u64", "fee": "u64", "commission": "u64", "points": "u64"}],
+    "MallChange": ["struct", {"state": "MallOrderState", "at_ms": "u64", "note": "string"}],
+    "MallOrder": ["struct", {"id": "u64", "buyer": "account", "merchant": "account", "state": "MallOrderState", "deadline_ms": ["option", "u64"], "total": "u64", "refunded": "u64", "delivery": ["option", "MallDelivery"], "referrer": ["option", "account"], "fee_bps": "u16", "referral_bps": "u16", "earn": "u64", "payout": ["option", "MallPayout"], "history": ["list", "MallChange"], "timer": "u128"}],
+    "MallLine": ["struct", {"sku": "string", "product": "u32", "price": "u64", "quantity": "u32", "returning": "u32", "returned": "u32", "return_days": "u16", "stars": ["option", "u8"], "category": "u64", "is_limited": "bool"}],
+    "MallRatings": ["struct", {"count": "u64", "stars": "u64"}],
+    "MallShop": ["struct", {"merchant": "account", "is_open": "bool", "stake": "u64", "terms": "MallTerms", "ratings": "MallRatings"}],
+    "MallProduct": ["struct", {"id": "u32", "merchant": "account", "details": "MallDetails", "skus": ["list", "string"], "ratings": "MallRatings"}],
     "MarketPair": ["struct", {"decimals": "u8", "bids": "u16", "asks": "u16", "auction_ms": ["option", "u64"], "auctions": "u64"}],
     "MarketSide": ["enum", {
         "buy": "unit",
@@ -760,6 +919,11 @@ export const LAYOUTS: Record<string, Layout> = {
         "withdrawal": "unit",
         "payout": "unit",
         "refund": "unit",
+        "sales": "unit",
+        "returns": "unit",
+        "mall_fee": "unit",
+        "commissions": "unit",
+        "proceeds": "unit",
     }],
     "SettlementLine": ["struct", {"kind": "SettlementLineKind", "count": "u64", "units": "u64"}],
     "SettlementPeriod": ["struct", {"merchant": "account", "name": "string", "number": "u32", "from_ms": "u64", "until_ms": "u64", "opening": "u64", "closing": "u64", "lines": ["list", "SettlementLine"], "previous": ["fixed", 32]}],
@@ -787,6 +951,7 @@ export const MODULES: Record<string, [number, Layout, Layout]> = {
     "rewards": [14, "RewardsAct", "unit"],
     "market": [15, "MarketAct", "unit"],
     "gov": [16, "GovAct", "GovEvent"],
+    "mall": [17, "MallAct", "MallEvent"],
 };
 
 /** The module and name of each table, and the layouts of its keys and values. */
@@ -811,6 +976,10 @@ export const TABLES: Record<keyof Tables, [number, string, Layout, Layout]> = {
     "gov.proposals": [16, "proposals", "position", "GovProposal"],
     "gov.roll-call": [16, "roll-call", "unit", "GovRollCall"],
     "gov.presence": [16, "presence", "unit", ["list", "GovPresence"]],
+    "mall.orders": [17, "orders", "position", "MallOrder"],
+    "mall.lines": [17, "lines", "position", ["list", "MallLine"]],
+    "mall.shops": [17, "shops", "account", "MallShop"],
+    "mall.products": [17, "products", "position", "MallProduct"],
     "market.pairs": [15, "pairs", "u32", "MarketPair"],
     "market.orders": [15, "orders", "position", "MarketOrder"],
     "market.auctions": [15, "auctions", "position", "MarketAuction"],
@@ -933,4 +1102,19 @@ export const RESULT_CODES: Partial<Record<number, [string, string]>> = {
     1610: ["no_effect", "too many proposals are in their vote: 4 of this proposer, or 64 in all"],
     1611: ["no_effect", "there is no such proposal, or its vote has ended"],
     1612: ["no_effect", "only the seats vote on a protocol matter, with the member's or the validator's key"],
+    1700: ["no_effect", "the merchant has not opened a shop (`wmall mall open`)"],
+    1701: ["no_effect", "the shop is closed, or its stake is too low; the merchant can run `wmall mall open`"],
+    1702: ["no_effect", "the shop does not sell this product or variant"],
+    1703: ["out_of_stock", "too few units are in stock"],
+    1704: ["no_effect", "the order exceeds a variant's limit per buyer"],
+    1705: ["terms_changed", "the price is higher, or the return period shorter, than the transaction allows"],
+    1706: ["no_effect", "there is no order with this number"],
+    1707: ["no_effect", "the sender may not take this step for this order"],
+    1708: ["wrong_state", "the order's state does not allow this step, or its deadline has passed"],
+    1709: ["no_effect", "the order does not have these units, or their return period has ended"],
+    1710: ["no_effect", "this product of the order has been rated already"],
+    1711: ["no_effect", "the shop still has open orders, so its stake cannot be withdrawn yet"],
+    1712: ["no_effect", "the bid is too low"],
+    1713: ["no_effect", "no finished report with a large enough group ends at this time"],
+    1714: ["no_effect", "another product of the shop has this SKU; delist it first"],
 };

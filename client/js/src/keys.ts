@@ -82,6 +82,11 @@ export class Key {
   memberSecret(): MemberSecret {
     return new MemberSecret(derive("member secret", this.#seed));
   }
+
+  /** Returns the secret that opens the delivery addresses of the shop that this key has opened. */
+  addressSecret(): Uint8Array {
+    return derive("address secret", this.#seed);
+  }
 }
 
 /** The key of the hash that hides a merchant's member numbers. It cannot sign anything. */

@@ -191,6 +191,25 @@ export class Reader {
     throw new WmallError("not_found", "there is no quote: a merchant has no rate, or the quantity is too large");
   }
 
+  /** Returns the shop of the merchant with this address, proven. */
+  async shop(merchant: string): Promise<Tables["mall.shops"][1]> {
+    const shop = await this.tableEntry("mall.shops", merchant);
+    if (!shop) throw new WmallError("not_found", `${merchant} has no shop`);
+    return shop;
+  }
+
+  /** Returns a page of products as JSON, with `offers` and the `next` value for `from`. It has no proof. */
+  async search(text = "", filter: { category?: string; merchant?: string; from?: number } = {}): Promise<unknown> {
+    return this.query("mall", { search: { text, ...filter, at_ms: Date.now() } });
+  }
+
+  /** Returns an order of the mall and its lines, proven. */
+  async mallOrder(number: bigint): Promise<[Tables["mall.orders"][1], Tables["mall.lines"][1]]> {
+    const [order, lines] = [await this.tableEntry("mall.orders", number), await this.tableEntry("mall.lines", number)];
+    if (!order || !lines) throw new WmallError("not_found", `there is no order ${number}`);
+    return [order, lines];
+  }
+
   /** Returns a final transaction, proven. Throws `not_found` if it is unknown or not final yet. */
   async transaction(id: string): Promise<Executed> {
     return this.network.inquire((peer) => readTransaction(peer, hex.encode(parseId(id))));

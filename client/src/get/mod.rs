@@ -108,6 +108,25 @@ impl Client {
         Download::new(self.inner.clone(), Arc::new(manifest), pool, range)
     }
 
+    /// Returns the whole of a small file.
+    ///
+    /// # Errors
+    ///
+    /// `OutOfBounds` if the file has more than `max_bytes`, or as [`Client::get`] and [`Download::next`].
+    pub async fn read(&self, source: &Source, max_bytes: u64) -> Result<Vec<u8>, ClientError> {
+        let ((page, pool), mut bytes) = (self.first_page(source).await?, Vec::new());
+        if page.record.size > max_bytes {
+            return Err(RpcError::new(
+                ErrorCode::OutOfBounds,
+                format!("the file has more than {max_bytes} bytes"),
+            )
+            .into());
+        }
+        let (manifest, pool) = self.complete_manifest(page, pool).await?;
+        let download = Download::new(self.inner.clone(), Arc::new(manifest), pool, None)?;
+        download.copy_to(&mut bytes, None).await.map(|_| bytes)
+    }
+
     /// Returns a file's manifest (its list of chunks), verified against the file id, and a pool that stores
     /// the chunks.
     ///
@@ -116,6 +135,12 @@ impl Client {
     /// `NotFound` if the file, bucket or object does not exist, `Corrupt` if the returned metadata does not
     /// match the file id.
     pub async fn manifest(&self, source: &Source) -> Result<(Manifest, PoolId), ClientError> {
+        let (page, pool) = self.first_page(source).await?;
+        self.complete_manifest(page, pool).await
+    }
+
+    /// Returns the start of a file's chunk list, and for an object its bucket's pool.
+    async fn first_page(&self, source: &Source) -> Result<(FilePage, Option<PoolId>), ClientError> {
         self.inner.need_map().await?;
         let (page, pool) = match source {
             Source::File(id) => (self.inner.file_page(*id, 0).await?, None),
@@ -136,7 +161,7 @@ impl Client {
             )
             .into());
         }
-        self.complete_manifest(page, pool).await
+        Ok((page, pool))
     }
 
     /// Fetches the rest of a chunk list, and verifies it. `pool` defaults to the first that stores the file.

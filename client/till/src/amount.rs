@@ -18,6 +18,18 @@ pub enum DecimalMark {
     Comma,
 }
 
+impl FromStr for DecimalMark {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, &'static str> {
+        match text {
+            "point" => Ok(Self::Point),
+            "comma" => Ok(Self::Comma),
+            _ => Err("write point or comma"),
+        }
+    }
+}
+
 /// An amount, split into its parts.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Written<'a> {

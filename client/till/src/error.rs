@@ -1,6 +1,6 @@
 //! Errors of the importer and the connector.
 
-use wmall_client::RecordError;
+use wmall_client::{ClientError, MallError, RecordError};
 
 /// Why an import or the connector failed.
 #[derive(Debug, thiserror::Error)]
@@ -32,6 +32,22 @@ pub enum TillError {
         line: u64,
         /// The cause.
         source: RecordError,
+    },
+    /// The ledger did not list the products from this line on.
+    #[error("line {line} and later ones are not imported: {source}")]
+    Listing {
+        /// The line on which the first product of the batch starts.
+        line: u64,
+        /// The cause.
+        source: MallError,
+    },
+    /// A description or an image was not stored. No product was listed.
+    #[error("line {line}: cannot store a description or an image: {source}")]
+    Store {
+        /// A line that has it.
+        line: u64,
+        /// The cause.
+        source: ClientError,
     },
     /// A file or a socket cannot be used.
     #[error(transparent)]

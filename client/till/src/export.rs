@@ -10,16 +10,16 @@ use wmall_chain_runtime::points::MAX_ENTRIES;
 use wmall_client::{ChainError, RecordError, Recording};
 use wmall_ledger::json::Decimal;
 
-use crate::amount::{DecimalMark, Per, Written};
-use crate::error::{TillError, invalid, quoted};
+use crate::amount::{DecimalMark, Per};
+use crate::error::{TillError, invalid};
+use crate::notation::Notation;
 use crate::repeats::{Groups, Spool, hash};
-use crate::rows::{Columns, Row, Rows};
+use crate::rows::{Columns, Rows, is_total};
 use crate::sale::{Till, member_number, reference};
 
 const MAX_ROWS: u64 = 10_000_000;
 /// Attempts per batch while the chain is unreachable or slow.
 const ATTEMPTS: u32 = 3;
-const MARKS: [DecimalMark; 2] = [DecimalMark::Point, DecimalMark::Comma];
 const ROW_HINT: &str = "correct the row; docs/guides/till.md lists the accepted forms";
 
 /// What an export contains. Points are whole points.
@@ -64,68 +64,13 @@ impl Totals {
     }
 }
 
-/// A row with a member. `amounts` has its value under each of [`MARKS`].
+/// A row with a member. `amounts` has its value under each decimal mark.
 #[derive(Encode, Decode)]
 struct Sale {
     line: u64,
     reference: String,
     member: String,
     amounts: [i128; 2],
-}
-
-/// What the amounts so far reveal about the file's decimal mark and currency.
-struct Notation {
-    /// Whether each of [`MARKS`] has fitted all amounts.
-    fits: [bool; 2],
-    /// The first amount whose value depends on the mark.
-    ambiguous: Option<(u64, String)>,
-    /// Whether a comma separates the fields. Programs that write a decimal comma use another separator, so a
-    /// point is then a decimal point.
-    is_comma_separated: bool,
-    currency: String,
-}
-
-impl Notation {
-    fn read(&mut self, line: u64, text: &str) -> Result<[i128; 2], TillError> {
-        let written = Written::of(text);
-        let values = MARKS.map(|mark| written.as_ref()?.value(mark));
-        let Some(written) = written.filter(|_| values != [None; 2]) else {
-            return Err(invalid(line, format!("the amount {} is not a number", quoted(text)), ROW_HINT));
-        };
-        self.fits = [0, 1].map(|mark| self.fits[mark] && values[mark].is_some());
-        if self.fits == [false; 2] {
-            let why = format!(
-                "the amount {} has another decimal mark than earlier rows or --decimal",
-                quoted(text)
-            );
-            return Err(invalid(line, why, "write all amounts with the same decimal mark"));
-        }
-        if self.currency.is_empty() {
-            self.currency = written.currency;
-        } else if !written.currency.is_empty() && written.currency != self.currency {
-            let why = format!("the amount {} is not in {}, as earlier rows are", quoted(text), self.currency);
-            return Err(invalid(line, why, "import each currency from its own file, with its own --per"));
-        }
-        if values[0] != values[1]
-            && self.ambiguous.is_none()
-            && (text.contains(',') || !self.is_comma_separated)
-        {
-            self.ambiguous = Some((line, quoted(text)));
-        }
-        Ok(values.map(Option::unwrap_or_default))
-    }
-
-    /// Returns the index of the file's mark in [`MARKS`].
-    fn mark(self) -> Result<usize, TillError> {
-        match (self.fits, self.ambiguous) {
-            ([true, true], Some((line, text))) => {
-                let why =
-                    format!("the amount {text} is ambiguous: its mark can separate decimals or thousands");
-                Err(invalid(line, why, "state the decimal mark with --decimal point or --decimal comma"))
-            }
-            ([is_point, _], _) => Ok(usize::from(!is_point)),
-        }
-    }
 }
 
 /// A till export in which every row is valid. Its rows are in a temporary file.
@@ -150,24 +95,16 @@ impl Export {
         per: Per,
     ) -> Result<Self, TillError> {
         let (mut rows, mut sales, mut totals) =
-            (Rows::open(input, columns)?, Spool::new()?, Totals::default());
-        let fits = MARKS.map(|known| mark.is_none_or(|mark| mark == known));
-        let mut notation = Notation {
-            fits,
-            ambiguous: None,
-            is_comma_separated: rows.separator == b',',
-            currency: String::new(),
-        };
-        while let Some(Row { line, reference: text, member, amount }) = rows.next()? {
+            (Rows::open(input, &columns.layout())?, Spool::new()?, Totals::default());
+        let mut notation = Notation::new(mark, rows.separator, ROW_HINT);
+        while let Some((line, [text, member, amount])) = rows.next()? {
             let bad_row = |why: String| invalid(line, why, ROW_HINT);
             totals.rows += 1;
             if totals.rows > MAX_ROWS {
                 return Err(invalid(line, format!("the file has more than {MAX_ROWS} rows"), "split it"));
             }
             // The row of totals below a spreadsheet may also sum the member column.
-            let is_total = ["total", "totals", "subtotal", "grand total", "sum"]
-                .contains(&text.trim().trim_end_matches(':').to_lowercase().as_str());
-            match if is_total { None } else { member_number(&member).map_err(bad_row)? } {
+            match if is_total(&text) { None } else { member_number(&member).map_err(bad_row)? } {
                 None => totals.without_member += 1,
                 Some(member) => {
                     let reference = reference(&text).map_err(bad_row)?.into();

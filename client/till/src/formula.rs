@@ -1,4 +1,9 @@
-//! Keeps users' text from becoming a formula in an exported CSV file.
+//! Writes CSV files for spreadsheets, in which users' text never becomes a formula.
+
+/// Starts a CSV file with the byte order mark and the line ends that spreadsheets expect.
+pub fn spreadsheet() -> csv::Writer<Vec<u8>> {
+    csv::WriterBuilder::new().terminator(csv::Terminator::CRLF).from_writer("\u{feff}".as_bytes().to_vec())
+}
 
 /// Keeps a spreadsheet from running text as a formula, also if it splits cells at semicolons.
 pub fn inert(text: &str) -> String {

@@ -13,7 +13,7 @@ use crate::error::quoted;
 const MISSING: [&str; 7] = ["", "-", "na", "n/a", "nan", "null", "none"];
 
 /// Undoes what spreadsheets add to an id, and rejects one that they have rounded.
-fn id<'a>(what: &str, text: &'a str) -> Result<&'a str, String> {
+pub(crate) fn id<'a>(what: &str, text: &'a str) -> Result<&'a str, String> {
     let is_digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     let text = text.trim();
     let text = text.strip_prefix("=\"").and_then(|rest| rest.strip_suffix('"')).unwrap_or(text);

@@ -10,7 +10,7 @@ use crate::layout::Layout;
 use crate::merchants::{act, connect, decide};
 
 /// The module, name and value of each parameter that differs from its default.
-const PARAMETERS: [(&str, &str, u64); 9] = [
+const PARAMETERS: [(&str, &str, u64); 11] = [
     ("equity", "income_period_s", 20),
     ("rewards", "period_s", 20),
     ("market", "auction_interval_s", 2),
@@ -20,6 +20,8 @@ const PARAMETERS: [(&str, &str, u64); 9] = [
     ("gov", "voting_s", 60),
     ("gov", "delay_s", 1),
     ("gov", "unlock_s", 30),
+    ("mall", "ad_period_s", 30),
+    ("mall", "report_period_s", 120),
 ];
 
 /// The WMALL that each merchant gets from the early financing.

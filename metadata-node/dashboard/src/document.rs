@@ -42,6 +42,15 @@ impl Cell {
     }
 }
 
+/// One tile of [`Block::Cards`].
+#[derive(Debug, Clone, PartialEq)]
+pub struct Card {
+    /// The path of an image on the same site.
+    pub image: Option<String>,
+    /// Values that need no label. Their keys appear only in JSON.
+    pub facts: Vec<(&'static str, Cell)>,
+}
+
 /// A part of a section.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Block {
@@ -58,6 +67,11 @@ pub enum Block {
     /// A table. `empty` is shown if it has no rows.
     #[expect(missing_docs, reason = "the variant's description covers its fields")]
     Table { key: &'static str, columns: Vec<&'static str>, rows: Vec<Vec<Cell>>, empty: &'static str },
+    /// A grid of tiles. `empty` is shown if there are none.
+    #[expect(missing_docs, reason = "the variant's description covers its fields")]
+    Cards { key: &'static str, cards: Vec<Card>, empty: &'static str },
+    /// What some images show, and their paths on the same site. JSON lists the paths under `images`.
+    Images(String, Vec<String>),
     /// A chart.
     Chart(Plot),
     /// A form. It is not part of the JSON.
@@ -93,6 +107,12 @@ impl Block {
                 let row = |row: &Vec<Cell>| Value::Object(columns.iter().zip(row).map(field).collect());
                 all.insert(key.to_string(), rows.iter().map(row).collect());
             }
+            Self::Cards { key, cards, .. } => {
+                let field = |(key, cell): &(&str, Cell)| (key.to_string(), cell.value.clone());
+                let card = |card: &Card| Value::Object(card.facts.iter().map(field).collect());
+                all.insert(key.to_string(), cards.iter().map(card).collect());
+            }
+            Self::Images(_, paths) => drop(all.insert("images".into(), json!(paths))),
             Self::Code(key, text) => drop(all.insert(key.to_string(), json!(text))),
             Self::Chart(plot) => drop(all.insert(plot.key.into(), plot.json())),
             Self::Links(links) => {
@@ -159,7 +179,7 @@ struct Page<'a> {
 impl Page<'_> {
     fn label(&self, key: &str) -> String {
         let words = key.split('_').map(|word| match word {
-            "point" | "wmall" | "csv" | "json" | "cid" => word.to_uppercase(),
+            "point" | "wmall" | "csv" | "json" | "cid" | "sku" => word.to_uppercase(),
             word => word.into(),
         });
         let text = Vec::from_iter(words).join(" ");

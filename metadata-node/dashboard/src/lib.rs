@@ -27,7 +27,7 @@ use askama::Template;
 use wmall_proto::status::ClusterStatus;
 
 pub use chain::{BlockFacts, Validator, ValidatorAnswer, block_page};
-pub use document::{Block, Cell, Document, Frame};
+pub use document::{Block, Card, Cell, Document, Frame};
 pub use file::{FileFacts, file_page};
 pub use form::{Field, Form};
 pub use message::message_page;

@@ -25,7 +25,7 @@ impl Browser {
     }
 
     /// Returns the head and the body of the response.
-    fn request(&self, line: &str, form: &str) -> (String, Vec<u8>) {
+    pub(super) fn request(&self, line: &str, form: &str) -> (String, Vec<u8>) {
         let (Self { host, cookies }, length, mut response) = (self, form.len(), Vec::new());
         let mut stream = std::net::TcpStream::connect(host).unwrap();
         let headers = format!(
@@ -42,7 +42,7 @@ impl Browser {
         self.cookies = Vec::from_iter(cookies).join("; ");
     }
 
-    fn signed_in(cluster: &Cluster, user: &User) -> Self {
+    pub(super) fn signed_in(cluster: &Cluster, user: &User) -> Self {
         let mut this = Self::new(cluster);
         let (head, page) = this.request("GET /login", "");
         this.keep_cookies(&head);
@@ -55,7 +55,7 @@ impl Browser {
         this
     }
 
-    fn file(&self, path: &str) -> Vec<u8> {
+    pub(super) fn file(&self, path: &str) -> Vec<u8> {
         let (head, body) = self.request(&format!("GET {path}"), "");
         assert!(head.contains(" 200 "), "{path}: {head}{}", String::from_utf8_lossy(&body));
         body

@@ -88,4 +88,14 @@ fn the_python_and_typescript_packages_work_outside_the_checkout() {
             });
         }
     });
+    // The Rust SDK opens the addresses that the other two have sealed.
+    cluster.run(&["bucket", "create", "addresses"]);
+    for language in ["python", "js"] {
+        let order = installed.shell(&format!("read -r order name data <{language}.address || true; echo $data | base64 -d >sealed; echo $order $name"));
+        let ((order, name), file) =
+            (order.trim().split_once(' ').unwrap(), installed.directory.path().join("sealed"));
+        cluster.run(&["put", &file.display().to_string(), &format!("addresses/{name}")]);
+        let key = User::of_devnet(cluster, "merchant-1").key;
+        assert_eq!(cluster.json(&["order", "address", order, "--key", &key])["address"], "1 Café Row");
+    }
 }

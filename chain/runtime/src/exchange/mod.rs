@@ -243,22 +243,27 @@ impl Market {
     fn post(&self, context: &mut Context<'_, '_>, kind: LineKind, units: u64) -> Result<(), Failure> {
         settlement::post(
             context,
-            &Posting { merchant: self.program.merchant, kind, units, fee_bps: self.fee_bps },
+            Posting { merchant: self.program.merchant, kind, units, fee_bps: self.fee_bps },
         )
     }
 
-    /// Sells the sender's points, and returns the proceeds.
-    fn sell(&self, context: &mut Context<'_, '_>, units: u64) -> Result<u64, Failure> {
+    /// Sells the sender's points, and returns the proceeds. It emits no event, so that the mall can use it.
+    pub(crate) fn take(&self, context: &mut Context<'_, '_>, units: u64) -> Result<u64, Failure> {
         let (value, point) =
             self.price(BPS).proceeds(units).zip(self.bid().proceeds(units)).ok_or(Code::Overflow)?;
         if point == 0 {
             return Err(TOO_SMALL);
         }
-        let (seller, asset) = (context.sender, self.program.asset);
-        context.burn(&seller, asset, units)?;
+        let seller = context.sender;
+        context.burn(&seller, self.program.asset, units)?;
         self.post(context, LineKind::PointsSold, value)?;
         pay_income(context, (&seller, Some(self.program.merchant)), value.saturating_sub(point))?;
-        emit::<Exchange>(context, &Event::Sold { asset, units, point });
+        Ok(point)
+    }
+
+    fn sell(&self, context: &mut Context<'_, '_>, units: u64) -> Result<u64, Failure> {
+        let point = self.take(context, units)?;
+        emit::<Exchange>(context, &Event::Sold { asset: self.program.asset, units, point });
         Ok(point)
     }
 

@@ -104,7 +104,7 @@ fn take_from_sale(
 }
 
 /// Applies a change, and returns its customer and its units.
-fn apply(
+pub(super) fn apply(
     context: &mut Context<'_, '_>,
     program: &mut Program,
     change: &Change,

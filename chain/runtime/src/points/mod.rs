@@ -24,7 +24,7 @@ use crate::codes::{Code, Failure};
 use crate::members::{self, Role};
 use crate::module::{Module, NoSection, all, call, decoded, is_text, page, require};
 use crate::payments::{REFERENCE_RULE, once};
-use crate::point::{AMOUNT_RULE, EXCHANGE_MODULE, PAGE, POINTS_MODULE, balance, positions, sum};
+use crate::point::{AMOUNT_RULE, EXCHANGE_MODULE, MALL_MODULE, PAGE, POINTS_MODULE, balance, positions, sum};
 
 /// Maximum number of decimals of points.
 pub const MAX_POINTS_DECIMALS: u8 = 8;
@@ -85,6 +85,15 @@ pub(crate) fn issue_bought(
     units: u64,
 ) -> Result<(), Failure> {
     call(context, POINTS_MODULE, &(merchant, units))
+}
+
+/// Awards the points of a closed order. Only the mall may call this.
+pub(crate) fn award_purchase(
+    context: &mut Context<'_, '_>,
+    (merchant, buyer): (&AccountId, &AccountId),
+    units: u64,
+) -> Result<(), Failure> {
+    call(context, POINTS_MODULE, &(merchant, buyer, units))
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -189,13 +198,22 @@ impl Module for Points {
         }
     }
 
-    /// Serves [`issue_bought`].
+    /// Serves [`issue_bought`] and [`award_purchase`].
     fn serve(caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Result<(), Failure> {
-        if caller != EXCHANGE_MODULE {
-            return Err(Fault::Forbidden.into());
+        match caller {
+            EXCHANGE_MODULE => {
+                let ((merchant, units), buyer) = (decoded(request)?, context.sender);
+                entries::issue(context, &buyer, program(context, &merchant)?.asset, units)
+            }
+            MALL_MODULE => {
+                let (merchant, buyer, units) = decoded(request)?;
+                let (mut program, customer) = (program(context, &merchant)?, Customer::Account(buyer));
+                entries::apply(context, &mut program, &Change::Award { customer, units })?;
+                context.put(&PROGRAMS, &merchant, &program);
+                Ok(())
+            }
+            _ => Err(Fault::Forbidden.into()),
         }
-        let ((merchant, units), buyer) = (decoded(request)?, context.sender);
-        entries::issue(context, &buyer, program(context, &merchant)?.asset, units)
     }
 
     fn describe(act: &Act) -> String {

@@ -23,7 +23,9 @@ use crate::audience::Audience;
 use crate::codes::{Code, Failure};
 use crate::members::{self, Role};
 use crate::module::{Module, NoSection, body, decoded, page, require};
-use crate::point::{BPS, DAY_MS, DAY_S, EXCHANGE_MODULE, SETTLEMENT_MODULE, after, point, positions};
+use crate::point::{
+    BPS, DAY_MS, DAY_S, EXCHANGE_MODULE, MALL_MODULE, SETTLEMENT_MODULE, after, point, positions,
+};
 use crate::wmall::{
     EQUITY_MODULE, Electorate, NOT_LISTED, REWARDS, REWARDS_MODULE, Request, parameter, pay, share,
 };
@@ -275,7 +277,7 @@ impl Module for Rewards {
                 context.schedule(context.time.plus(DAY_MS), encode(&Due::Day));
                 Ok(())
             }
-            (EXCHANGE_MODULE | SETTLEMENT_MODULE, Request::CountFees { merchant, units }) => {
+            (EXCHANGE_MODULE | SETTLEMENT_MODULE | MALL_MODULE, Request::CountFees { merchant, units }) => {
                 count_fees(context, &merchant, units)
             }
             _ => Err(Fault::Forbidden.into()),

@@ -1,6 +1,7 @@
 //! The settlement module: merchants' deposits, and the statements that record every change of them.
 
 mod periods;
+mod sales;
 mod state;
 
 use bincode::{Decode, Encode};
@@ -12,6 +13,8 @@ use wmall_ledger::{
 };
 
 use self::periods::{ARBITRATION, DISPUTE, Due, Event, GRACE, MIN_DEPOSIT, PERIOD, load, save, transfer};
+use self::sales::SALES_LINES;
+pub(crate) use self::sales::Sale;
 use self::state::{
     BELOW_REQUIRED, DISPUTES, EMPTY_DEPOSIT, NO_DEPOSIT, NOT_DISPUTABLE, NOT_DISPUTED, OVERDUE, OWN_DISPUTE,
     POT, SHORTFALLS,
@@ -25,12 +28,12 @@ use crate::members::{self, MEMBERS, Member, Right, Role, authorize};
 use crate::module::{Module, NoSection, all, call, decoded, is_text, page, require};
 use crate::payments::{MAX_MEMO, once};
 use crate::point::{
-    AMOUNT_RULE, BPS, EXCHANGE_MODULE, PAGE, POINT, POINT_DECIMALS, SETTLEMENT_MODULE, after, balance,
-    positions, shown, sum,
+    AMOUNT_RULE, BPS, EXCHANGE_MODULE, MALL_MODULE, PAGE, POINT, POINT_DECIMALS, SETTLEMENT_MODULE, after,
+    balance, positions, shown, sum,
 };
 
 /// The modules that may post lines.
-const POSTERS: &[u16] = &[EXCHANGE_MODULE];
+const POSTERS: &[u16] = &[EXCHANGE_MODULE, MALL_MODULE];
 const REASON_RULE: &str = "a reason has 1 to 256 bytes, without control characters";
 
 /// An action of the settlement module. Amounts are in units of POINT, and references are optional.
@@ -83,9 +86,21 @@ pub(crate) struct Posting {
     pub(crate) fee_bps: u64,
 }
 
+/// A request of another module.
+#[derive(Encode, Decode)]
+enum Request {
+    Post(Posting),
+    Sale(Sale),
+}
+
 /// Makes a movement, and adds it to the merchant's open statement. The calling module must be in [`POSTERS`].
-pub(crate) fn post(context: &mut Context<'_, '_>, posting: &Posting) -> Result<(), Failure> {
-    call(context, SETTLEMENT_MODULE, posting)
+pub(crate) fn post(context: &mut Context<'_, '_>, posting: Posting) -> Result<(), Failure> {
+    call(context, SETTLEMENT_MODULE, &Request::Post(posting))
+}
+
+/// Adds a closed order to its merchant's statement. Only the mall may call this.
+pub(crate) fn record_sale(context: &mut Context<'_, '_>, sale: Sale) -> Result<(), Failure> {
+    call(context, SETTLEMENT_MODULE, &Request::Sale(sale))
 }
 
 /// Returns the result code that keeps a merchant from creating points at this time, if any.
@@ -128,6 +143,8 @@ pub(crate) enum Query {
     Statements { merchant: AccountId, from: u32 },
     /// Up to 256 statements that wait for an arbiter. Those after them appear as these are decided.
     Disputes,
+    /// The lines that a shop's closed orders will add to the open statement.
+    Sales(AccountId),
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -136,6 +153,7 @@ pub(crate) enum Query {
 pub(crate) enum Response {
     Deposit(Option<Deposit>),
     Statements(Vec<Statement>),
+    Sales(Vec<Line>),
 }
 
 fn deposit(context: &mut Context<'_, '_>, merchant: &Member, units: u64) -> Result<(), Failure> {
@@ -275,9 +293,16 @@ impl Module for Settlement {
         }
     }
 
-    /// Serves [`post`].
+    /// Serves [`post`] and [`record_sale`].
     fn serve(caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Result<(), Failure> {
-        let Posting { merchant, kind, units, fee_bps } = decoded(request)?;
+        let Posting { merchant, kind, units, fee_bps } = match decoded(request)? {
+            Request::Post(posting) => posting,
+            Request::Sale(sale) if caller == MALL_MODULE => {
+                sales::book(context, members::member(context, &sale.merchant)?.id, &sale);
+                return Ok(());
+            }
+            Request::Sale(_) => return Err(Fault::Forbidden.into()),
+        };
         if !POSTERS.contains(&caller) || !kind.is_net() || kind == LineKind::Fee {
             return Err(Fault::Forbidden.into());
         }
@@ -310,7 +335,7 @@ impl Module for Settlement {
     fn audience(query: &Query) -> Audience {
         match *query {
             Query::Deposit(_) => Audience::Everyone,
-            Query::Statements { merchant, .. } => Audience::Account(merchant),
+            Query::Statements { merchant, .. } | Query::Sales(merchant) => Audience::Account(merchant),
             Query::Disputes => Audience::Governance,
         }
     }
@@ -327,6 +352,9 @@ impl Module for Settlement {
             Query::Statements { merchant, from } => {
                 Response::Statements(page(state, &STATEMENTS, positions(id(&merchant)?, from.into()), PAGE)?)
             }
+            Query::Sales(merchant) => Response::Sales(
+                state.get(&SALES_LINES, &Position(id(&merchant)?.into()))?.unwrap_or_default(),
+            ),
             Query::Disputes => {
                 let open = state.scan(&DISPUTES, 0..=u128::MAX, PAGE)?;
                 let statements = open.iter().filter_map(|(at, ())| state.get(&STATEMENTS, at).transpose());

@@ -7,6 +7,7 @@ use wmall_ledger::json::{Decimal, Hexadecimal};
 use wmall_ledger::{AccountId, Context, ModuleParameter, Position, encode};
 use wmall_rbft::Time;
 
+use super::sales;
 use super::state::{
     DEPOSITS, DISPUTES, Deposit, LineKind, NO_DEPOSIT, POT, Period, SHORTFALLS, STATEMENTS, Statement,
     Volume, statement_position,
@@ -153,7 +154,8 @@ pub(super) fn join(context: &mut Context<'_, '_>, merchant: &Member) -> Deposit 
 
 pub(super) fn close(context: &mut Context<'_, '_>, merchant: &Member) -> Result<(), Failure> {
     let mut deposit = load(context, merchant)?;
-    let period = Period { until_ms: context.time.0, ..deposit.open };
+    let mut period = Period { until_ms: context.time.0, ..deposit.open };
+    period.lines.extend(sales::take(context, merchant.id));
     deposit.open = begin(context, merchant, Some(&period));
     let [_, older, old] = deposit.volumes;
     // Trading back and forth is almost free, so the volume that counts is capped.

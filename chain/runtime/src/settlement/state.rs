@@ -52,12 +52,22 @@ pub enum LineKind {
     Payout,
     /// An arbiter refunded the fee of an earlier statement.
     Refund,
+    /// Buyers paid for orders that have closed. This and the following kinds sum to zero.
+    Sales,
+    /// What was refunded of those orders.
+    Returns,
+    /// The platform's fee on them.
+    MallFee,
+    /// The referrers' share of them.
+    Commissions,
+    /// The rest, which went to the merchant's account as each order closed.
+    Proceeds,
 }
 
 impl LineKind {
     /// Whether lines of this kind add to the deposit.
     pub fn is_credit(self) -> bool {
-        matches!(self, Self::PointsBought | Self::Deposit | Self::Refund)
+        matches!(self, Self::PointsBought | Self::Deposit | Self::Refund | Self::Sales)
     }
 
     /// Whether lines of this kind count towards the statement's net.
@@ -106,7 +116,7 @@ pub struct Period {
     /// The deposit after all lines.
     #[serde(with = "Decimal")]
     pub closing: u64,
-    /// One line per kind, in order of first use.
+    /// One line per kind, in order of first use. Those of a shop's orders are added last, when the period closes.
     pub lines: Vec<Line>,
     /// Hash of the previous period, or zeros.
     #[serde(with = "Hexadecimal")]

@@ -223,6 +223,40 @@ const EXAMPLES: &[&str] = &[
     "wmall market subscribe --amount 100 --key alice.key",
     "wmall market redeem --amount 100 --key alice.key",
     "wmall market offer --subscription-limit 10000 --redemption-limit 10000 --floor 0.2 --ceiling 0.3 --out decision.bin",
+    "wmall mall open --address-bucket addresses --referral 5 --earn 1 --key shop.key",
+    "wmall mall close --key shop.key",
+    "wmall mall unstake --key shop.key",
+    "wmall mall shop TEA",
+    "wmall mall secret --key shop.key -O address.secret",
+    "wmall mall import catalogue.csv --bucket products --key shop.key",
+    "wmall mall ls TEA",
+    "wmall mall stock MUG --add 50 --reference delivery-7 --key shop.key",
+    "wmall mall delist MUG --key shop.key",
+    "wmall mall search green tea --category Drinks",
+    "wmall mall product 1",
+    "wmall mall sales TEA --from 2026-01-01 --by product -O sales.csv",
+    "wmall mall report ls TEA",
+    "wmall mall report buy --key shop.key",
+    "wmall mall report show TEA",
+    "wmall order place TEA GREEN-100=2 MUG --address home.txt --convert TEA=500 --key alice.key",
+    "wmall order show 7",
+    "wmall order ls --shop TEA --open",
+    "wmall order accept 7 --key shop.key",
+    "wmall order reject 7 --reason discontinued --key shop.key",
+    "wmall order cancel 7 --key alice.key",
+    "wmall order ship 7 --tracking RR123456785GB --key shop.key",
+    "wmall order receive 7 --key alice.key",
+    "wmall order return 7 MUG=1 --reason chipped --key alice.key",
+    "wmall order refund 7 --key shop.key",
+    "wmall order dispute 7 --reason lost --key alice.key",
+    "wmall order rule 7 --refund 4.50 --reason undelivered --key arbiter.key",
+    "wmall order close 7 --key alice.key",
+    "wmall order rate 7 MUG --stars 5 --key alice.key",
+    "wmall order address 7 --key shop.key",
+    "wmall order forget 7",
+    "wmall ads bid GREEN --keyword tea --amount 25 --key shop.key",
+    "wmall ads show --banner",
+    "wmall ads ls TEA",
     "wmall gov show",
     "wmall gov lock --total 250000 --key shop.key",
     "wmall gov power shop.key",
@@ -343,15 +377,12 @@ mod tests {
             words.extend(["--join".into(), token.clone()]);
         }
         // The key may come from the environment too, through `export WMALL_KEY=…`.
-        let signs =
-            ["transfer", "record", "ingest", "place", "create", "issue", "burn", "set"].iter().any(|word| {
-                ["chain", "hold", "asset"].iter().any(|group| command.contains(&format!("{group} {word} ")))
-            });
-        if signs && !command.contains("--key") {
-            words.extend(["--key".into(), "k".into()]);
-        }
         words.insert(0, "wmall".into());
-        let found = command_line().try_get_matches_from(words);
+        let found = command_line().try_get_matches_from(&words).or_else(|error| {
+            let lacks_key = error.kind() == clap::error::ErrorKind::MissingRequiredArgument;
+            words.extend(["--key".into(), "k".into()]);
+            if lacks_key { command_line().try_get_matches_from(words) } else { Err(error) }
+        });
         let parsed = found.and_then(|found| Args::from_arg_matches(&found));
         assert!(parsed.is_ok(), "{line}: {}", parsed.unwrap_err());
     }

@@ -35,7 +35,17 @@ const GROUPS: &[Group] = &[
     },
     Group {
         title: "For merchants and their customers",
-        commands: &["wallet", "points", "exchange", "settlement", "reserve", "member"],
+        commands: &[
+            "wallet",
+            "points",
+            "exchange",
+            "settlement",
+            "reserve",
+            "member",
+            "mall",
+            "order",
+            "ads",
+        ],
         example: "wmall points import sales.csv --per 1.00 --key shop.key",
     },
     Group {

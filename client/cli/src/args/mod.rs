@@ -22,6 +22,9 @@ use crate::cmd::cluster::meta::MetaCommand;
 use crate::cmd::cluster::support::SupportCommand;
 use crate::cmd::cluster::topology::{DiskCommand, NodeCommand, PgCommand};
 use crate::cmd::cluster::upgrade::UpgradeCommand;
+use crate::cmd::mall::ads::AdsCommand;
+use crate::cmd::mall::order::OrderCommand;
+use crate::cmd::mall::shop::MallCommand;
 use crate::cmd::nodes::cluster_init::ClusterCommand;
 use crate::cmd::nodes::devnet::DevnetCommand;
 use crate::cmd::nodes::doctor::DoctorArgs;
@@ -298,6 +301,15 @@ pub(crate) enum Command {
     /// Elect the validators, and vote on proposals.
     #[command(subcommand)]
     Gov(GovCommand),
+    /// Run a shop in the mall, and search for products.
+    #[command(subcommand)]
+    Mall(MallCommand),
+    /// Place, ship, return and rate orders of the mall.
+    #[command(subcommand)]
+    Order(OrderCommand),
+    /// Bid WMALL for banners and search keywords.
+    #[command(subcommand)]
+    Ads(AdsCommand),
     /// Serve the chain's explorer, and sign in to one.
     #[command(subcommand)]
     Explorer(ExplorerCommand),

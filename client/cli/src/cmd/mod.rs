@@ -6,6 +6,7 @@ pub(crate) mod cluster;
 mod consent;
 mod context;
 mod files;
+pub(crate) mod mall;
 mod manual;
 pub(crate) mod nodes;
 pub(crate) mod objects;
@@ -99,6 +100,9 @@ async fn dispatch(context: &Context, command: Command) -> Result<(), Failure> {
         Command::Equity(command) => wmall::equity::run(context, &context.chain()?, command).await,
         Command::Market(command) => wmall::market::run(context, &context.chain()?, command).await,
         Command::Gov(command) => wmall::gov::run(context, &context.chain()?, command).await,
+        Command::Mall(command) => mall::shop::run(context, command).await,
+        Command::Order(command) => mall::order::run(context, &context.chain()?, command).await,
+        Command::Ads(command) => mall::ads::run(context, &context.chain()?, command).await,
         Command::Explorer(command) => web::explorer(context, command).await,
         Command::Wallet(command) => web::wallet(context, command).await,
         Command::Validator(command) => validator::validator(context, command).await,

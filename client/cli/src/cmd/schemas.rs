@@ -4,7 +4,7 @@ use schemars::generate::SchemaSettings;
 use schemars::{JsonSchema, SchemaGenerator};
 use serde_json::{Map, Value, json};
 use wmall_chain_api::{BlockView, ValidatorsView};
-use wmall_chain_runtime::{gov, market, members, reserve};
+use wmall_chain_runtime::{gov, mall, market, members, reserve};
 use wmall_client::{Audited, IngestedFile, PutSummary, VerifyReport};
 use wmall_devnet::NodeView;
 use wmall_metadata_node::{Rebuilt, Recovered, SnapshotSummary, Standing};
@@ -261,6 +261,25 @@ fn of_wmall(all: &mut Outputs) {
         "market cancel",
         "market subscribe",
         "market redeem",
+        "mall open",
+        "mall close",
+        "mall unstake",
+        "mall stock",
+        "mall delist",
+        "mall report buy",
+        "ads bid",
+        "order place",
+        "order accept",
+        "order reject",
+        "order cancel",
+        "order ship",
+        "order receive",
+        "order return",
+        "order refund",
+        "order dispute",
+        "order rule",
+        "order close",
+        "order rate",
         "gov lock",
         "gov stand",
         "gov follow",
@@ -289,6 +308,17 @@ fn of_wmall(all: &mut Outputs) {
     all.add::<Vec<market::Order>>(&["market orders"]);
     all.add::<market::Book>(&["market book"]);
     all.add::<[market::TreasuryQuote; 2]>(&["market treasury"]);
+    all.add::<mall::Shop>(&["mall shop"]);
+    all.add::<super::mall::catalogue::Imported>(&["mall import"]);
+    all.add::<Vec<mall::Offer>>(&["mall ls", "mall search"]);
+    all.add::<mall::Offer>(&["mall product"]);
+    all.add::<wmall_till::SalesReport>(&["mall sales"]);
+    all.add::<Vec<mall::Report>>(&["mall report ls"]);
+    all.add::<Vec<mall::Group>>(&["mall report show"]);
+    all.add::<mall::WholeOrder>(&["order show"]);
+    all.add::<Vec<mall::Order>>(&["order ls"]);
+    all.add::<super::mall::order::Address>(&["order address"]);
+    all.add::<Vec<mall::Auction>>(&["ads show", "ads ls"]);
     all.add::<gov::Association>(&["gov show"]);
     all.add::<gov::VotingPower>(&["gov power"]);
     all.add::<Vec<gov::Proposal>>(&["gov proposals"]);

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use wmall_chain_api::MemberSecret;
+use wmall_chain_api::{AddressSecret, MemberSecret};
 use wmall_client::Client;
 use wmall_explorer::{Explorer, ExplorerOptions, KeySource, Wallet, WalletOptions, sign_challenge};
 use wmall_ledger::AccountId;
@@ -87,6 +87,9 @@ pub(crate) enum WalletCommand {
         /// File from `wmall points secret`, with which a till's staff can use member numbers.
         #[arg(long, value_name = "FILE")]
         member_secret: Option<PathBuf>,
+        /// File from `wmall mall secret`, with which a shop's staff can read delivery addresses.
+        #[arg(long, value_name = "FILE")]
+        address_secret: Option<PathBuf>,
         /// Loopback port to listen on. [default: any free port]
         #[arg(long)]
         port: Option<u16>,
@@ -135,7 +138,7 @@ pub(crate) async fn explorer(context: &Context, command: ExplorerCommand) -> Res
 }
 
 pub(crate) async fn wallet(context: &Context, command: WalletCommand) -> Result<(), Failure> {
-    let WalletCommand::Open { keystore, key, member_secret, port } = command;
+    let WalletCommand::Open { keystore, key, member_secret, address_secret, port } = command;
     let key = match key {
         Some(file) => KeySource::Plain(Box::new(load(&file)?)),
         None => KeySource::Keystore(keystore.unwrap_or(context.config_file()?.with_file_name("wallet.pem"))),
@@ -143,8 +146,15 @@ pub(crate) async fn wallet(context: &Context, command: WalletCommand) -> Result<
     let member_secret = member_secret.as_deref().map(MemberSecret::load).transpose();
     let member_secret =
         member_secret.map_err(|error| Failure::local("cannot load the member secret", &error))?;
+    let address_secret = address_secret.as_deref().map(AddressSecret::load).transpose();
+    let address_secret =
+        address_secret.map_err(|error| Failure::local("cannot load the address secret", &error))?;
+    let cart_directory = context.config_file()?.with_file_name("");
     let failed = |error: std::io::Error| Failure::local("cannot serve the wallet", &error);
-    let (options, stop) = (WalletOptions { port: port.unwrap_or(0), key, member_secret }, shutdown(false)?);
+    let (options, stop) = (
+        WalletOptions { port: port.unwrap_or(0), key, member_secret, address_secret, cart_directory },
+        shutdown(false)?,
+    );
     let wallet = Wallet::bind(context.chain()?, store(context).await?, options).await.map_err(failed)?;
     context
         .confirm("open this link in a browser on this machine; it works once, and Ctrl-C closes the wallet");

@@ -7,7 +7,7 @@ use wmall_chain_runtime::exchange::{Price, Rate};
 use wmall_chain_runtime::market::Book;
 use wmall_chain_runtime::point::BPS;
 use wmall_chain_runtime::wmall::WMALL_DECIMALS;
-use wmall_dashboard::{Block, Document, Field, Form};
+use wmall_dashboard::{Block, Document, Field};
 use wmall_ledger::{AccountId, AssetId};
 
 use super::asset::value;
@@ -82,13 +82,16 @@ pub(crate) async fn recent(visit: &Visit<'_>, account: AccountId, rows: u32) -> 
 pub(super) fn tabs(visit: &Visit<'_>, account: &AccountId) -> Vec<(&'static str, String)> {
     let Some(program) = visit.names.programs.get(account) else { return Vec::new() };
     let path = format!("/merchants/{}", account.address());
-    vec![
+    let tabs = [
         ("Overview", path.clone()),
         ("Account", account_path(account)),
         ("Statements", format!("{path}/statements")),
         ("Staff", format!("{path}/staff")),
         ("Public page", format!("/assets/{}", visit.names.key(program.asset))),
-    ]
+    ];
+    tabs.into_iter()
+        .chain(visit.has_mall().then(|| ("Shop", format!("/shops/{}", account.address()))))
+        .collect()
 }
 
 pub(super) async fn page(visit: &Visit<'_>, account: AccountId, query: &Params) -> Result<Document> {
@@ -103,15 +106,17 @@ pub(super) async fn page(visit: &Visit<'_>, account: AccountId, query: &Params) 
         Field::new("date", "from", "First day"),
         Field::new("date", "to", "Last day"),
     ];
-    let fields = fields.map(|field| Field { value: query.text(field.name).into(), ..field.optional() });
-    let form = Form { is_post: false, ..Form::post(&path, fields, "Filter") };
     let links = [
         (!query.text("before").is_empty()).then(|| ("newest", query.url(&path, &[("before", "")]))),
         next.map(|before| ("older", query.url(&path, &[("before", &before)]))),
         Some(("export_csv", query.url(&format!("{path}/history.csv"), &[("before", ""), ("format", "")]))),
     ];
-    let history =
-        [vec![Block::Form(form)], table, vec![Block::Links(links.into_iter().flatten().collect())]].concat();
+    let history = [
+        vec![query.filter(&path, fields, "Filter")],
+        table,
+        vec![Block::Links(links.into_iter().flatten().collect())],
+    ]
+    .concat();
     let facts =
         vec![("address", cells::id(account.address())), ("total_value", cells::point(balances.total))];
     Ok(Document::new(

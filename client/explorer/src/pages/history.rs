@@ -7,7 +7,7 @@ use wmall_chain_api::{
 use wmall_chain_runtime::{Audience, Sight, decode_act};
 use wmall_dashboard::{Block, Cell, show_time};
 use wmall_ledger::{AccountId, AssetId, Receipt, Transaction, Unsigned, decode};
-use wmall_till::inert;
+use wmall_till::{inert, spreadsheet};
 
 use crate::cells;
 use crate::error::{Result, invalid, unavailable};
@@ -235,9 +235,7 @@ pub(super) async fn csv(visit: &Visit<'_>, account: AccountId, query: &Params) -
             .map(String::from)
             .into(),
     );
-    let mut out = csv::WriterBuilder::new()
-        .terminator(csv::Terminator::CRLF)
-        .from_writer("\u{feff}".as_bytes().to_vec());
+    let mut out = spreadsheet();
     rows.iter()
         .rev()
         .try_for_each(|row| out.write_record(row))

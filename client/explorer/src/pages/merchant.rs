@@ -4,7 +4,7 @@ use serde_json::json;
 use wmall_chain_runtime::Audience;
 use wmall_chain_runtime::members::{Right, Staff};
 use wmall_chain_runtime::points::Program;
-use wmall_chain_runtime::settlement::{Deposit, Period, Statement};
+use wmall_chain_runtime::settlement::{Deposit, Line, Period, Statement};
 use wmall_dashboard::{Block, Cell, Document};
 use wmall_ledger::AccountId;
 use wmall_runtime::clock::now_ms;
@@ -152,9 +152,10 @@ fn lines(period: &Period) -> Block {
 pub(super) async fn statements(visit: &Visit<'_>, merchant: AccountId, query: &Params) -> Result<Document> {
     let (program, page) = (program(visit, &merchant)?, start(visit, &merchant, "Statements of "));
     let deposit: Option<Deposit> = visit.query("settlement", json!({ "deposit": merchant })).await?;
-    let Some(Deposit { open, .. }) = deposit else {
+    let Some(Deposit { mut open, .. }) = deposit else {
         return Ok(page.section("", [Block::text("The merchant has not paid its deposit yet.")]));
     };
+    open.lines.extend(visit.query::<Vec<Line>>("settlement", json!({ "sales": merchant })).await?);
     let before = query.optional::<u32>("before")?.unwrap_or(u32::MAX).min(open.number);
     let (first, path) =
         (before.saturating_sub(ROWS as u32).max(1), format!("/merchants/{}/statements", merchant.address()));

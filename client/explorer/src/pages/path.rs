@@ -10,7 +10,7 @@ use crate::http::Params;
 /// Number of rows on a page of a list.
 pub(super) const ROWS: usize = 25;
 
-pub(super) fn parsed<T: FromStr<Err: ToString>>(segment: &str) -> Result<T> {
+pub(crate) fn parsed<T: FromStr<Err: ToString>>(segment: &str) -> Result<T> {
     segment.parse().map_err(|why: T::Err| not_found(format!("this link is invalid: {}", why.to_string())))
 }
 

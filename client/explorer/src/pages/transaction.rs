@@ -1,7 +1,7 @@
 //! A transaction in words, with its stage, fee, events and failure reason.
 
 use wmall_chain_api::{ChainApiClient, Hex, Stage, TransactionState};
-use wmall_chain_runtime::{Audience, Sight, decode_act, error_code, explain, first_use};
+use wmall_chain_runtime::{Audience, Sight, decode_act, error_code, explain, first_use, mall};
 use wmall_dashboard::{Block, Cell, Document};
 use wmall_ledger::{AssetId, FinalReceipt, Receipt, Transaction, TransactionId, Unsigned, decode};
 
@@ -92,6 +92,7 @@ pub(super) async fn page(visit: &Visit<'_>, id: Hex) -> Result<Document> {
         .map_or_else(|| words::effects(names, &receipt), |found| words::action(names, found, Some(&receipt)));
     let mut facts = vec![("id", cells::id(TransactionId(id.0))), ("stage", badge("final", "stable"))];
     facts.extend(result(&receipt));
+    facts.extend(mall::Event::order_in(&receipt).map(|(id, _)| ("order", cells::order(id))));
     facts.extend([
         ("block", cells::block(proof.header.sequence.0)),
         ("time", cells::time(proof.header.time.0)),

@@ -16,6 +16,8 @@ use wmall_dashboard::{Block, Cell, Document, Form};
 use wmall_ledger::{FinalReceipt, Transaction, Unsigned, encode};
 use wmall_till::{Export, Till};
 
+use super::mall::checkout::Checkout;
+use super::mall::plans::Import;
 use crate::cells::{self, count};
 use crate::error::{PageError, Result, invalid, not_found, unavailable};
 use crate::http::Reply;
@@ -31,10 +33,11 @@ const WAIT: Duration = Duration::from_secs(10);
 /// What confirming does.
 pub(super) enum Plan {
     /// Sends a transaction of the wallet's account, unless its fee has risen above this.
-    Own(Box<Unsigned>, u64),
+    Own(Box<Unsigned>, u64, Option<Box<Checkout>>),
     /// Signs a council decision, and sends it if it has enough signatures then.
     Decision(Box<Transaction>),
     Import(Box<(Export, Program, MemberSecret)>),
+    Catalogue(Box<Import>),
 }
 
 pub(super) struct Review {
@@ -76,19 +79,35 @@ fn executed(site: &Site, proof: &FinalReceipt) -> State {
     State::Final(proof.receipt.id.into())
 }
 
-async fn send(site: &Site, key: &KeyFile, unsigned: Unsigned, fee: u64) -> Result<State> {
-    if site.chain.simulate(&unsigned, &[key.public()]).await?.fee > fee {
-        return Err(
-            invalid("the fee has risen since your review").hint("Nothing was sent. Start the action again.")
-        );
+async fn send(
+    site: &Site,
+    key: &KeyFile,
+    (unsigned, fee): (Unsigned, u64),
+    checkout: Option<&Checkout>,
+) -> Result<State> {
+    let simulated = site.chain.simulate(&unsigned, &[key.public()]).await?;
+    if let Some(why) =
+        simulated.reason.or((simulated.fee > fee).then(|| "the fee has risen since your review".into()))
+    {
+        return Err(invalid(why).hint("Nothing was sent. Start the action again."));
     }
-    Ok(match site.chain.execute(key, unsigned.body, Stage::Final).await {
+    if let Some(checkout) = checkout {
+        checkout.begin(site).await?;
+    }
+    let (state, has_succeeded) = match site.chain.execute(key, unsigned.body, Stage::Final).await {
         Ok(done) => match done.acknowledged {
-            Acknowledged::Final(proof) => executed(site, &proof),
-            Acknowledged::Ordered(_) => State::Final(done.id),
+            Acknowledged::Final(proof) => (executed(site, &proof), Some(proof.receipt.code == 0)),
+            Acknowledged::Ordered(_) => (State::Final(done.id), None),
         },
-        Err(failed) => State::Failed(failed.error.into(), failed.in_doubt.map(|(id, _)| id)),
-    })
+        Err(failed) => {
+            let in_doubt = failed.in_doubt.map(|(id, _)| id);
+            (State::Failed(failed.error.into(), in_doubt), in_doubt.is_none().then_some(false))
+        }
+    };
+    if let Some((checkout, is_placed)) = checkout.zip(has_succeeded) {
+        checkout.finish(site, is_placed).await;
+    }
+    Ok(state)
 }
 
 async fn decide(site: &Site, key: &KeyFile, mut decision: Transaction) -> State {
@@ -124,7 +143,13 @@ impl Action {
                 .hint("Nothing was sent. Start the action again."));
         }
         match plan {
-            Plan::Own(unsigned, fee) => Box::pin(send(site, &key, *unsigned, fee)).await,
+            Plan::Own(unsigned, fee, checkout) => {
+                Box::pin(send(site, &key, (*unsigned, fee), checkout.as_deref())).await
+            }
+            Plan::Catalogue(import) => {
+                let updated = Box::pin(import.run(site, &key)).await?;
+                Ok(State::Imported { recorded: updated.changed, repeated: updated.unchanged })
+            }
             Plan::Decision(decision) => Ok(Box::pin(decide(site, &key, *decision)).await),
             Plan::Import(parts) => {
                 let (mut export, program, secret) = *parts;

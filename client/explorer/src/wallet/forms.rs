@@ -6,7 +6,7 @@ use wmall_chain_runtime::members::{Role, Status};
 use wmall_dashboard::{Block, Document, Field, Form};
 use wmall_ledger::AssetId;
 
-use super::wmall;
+use super::{mall, wmall};
 use crate::error::{PageError, Result, not_found};
 use crate::http::Params;
 use crate::site::Visit;
@@ -337,6 +337,8 @@ pub(super) async fn page(
             visit.require(Audience::Governance).map(|()| parts)?
         }
     } else if let Some(parts) = wmall::form(visit, name).await? {
+        parts
+    } else if let Some(parts) = mall::forms::form(visit, name, values).await? {
         parts
     } else {
         for_consumers(visit, name).await?.ok_or_else(|| not_found("there is no such form"))?

@@ -11,12 +11,14 @@ mod actions;
 mod forms;
 mod home;
 mod keystore;
+mod mall;
 mod plans;
 mod request;
 mod wmall;
 
 use std::io;
 use std::net::Ipv4Addr;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -25,7 +27,7 @@ use axum::response::Response;
 use axum::serve::Listener;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use wmall_chain_api::{KeyFile, MemberSecret};
+use wmall_chain_api::{AddressSecret, KeyFile, MemberSecret};
 use wmall_client::{ChainClient, Client};
 use wmall_dashboard::Frame;
 use wmall_runtime::Bounded;
@@ -33,10 +35,11 @@ use wmall_runtime::Bounded;
 use self::actions::Actions;
 pub use self::keystore::KeySource;
 use self::keystore::Keystore;
+use self::mall::cart::Carts;
 use self::plans::Planner;
 use crate::error::{Result, denied};
 use crate::http::{self, CONNECTIONS, Handler, Reply, Request};
-use crate::pages;
+use crate::pages::{self, path::parsed};
 use crate::sign_in::{is_same, secret};
 use crate::site::{Site, Visit};
 
@@ -51,6 +54,10 @@ pub struct WalletOptions {
     pub key: KeySource,
     /// The secret that hashes a merchant's member numbers, if the key is not that merchant's own.
     pub member_secret: Option<MemberSecret>,
+    /// The secret that opens a shop's delivery addresses, if the key is not that merchant's own.
+    pub address_secret: Option<AddressSecret>,
+    /// The directory for the file with the cart and the wish list.
+    pub cart_directory: PathBuf,
 }
 
 /// A wallet that has its socket.
@@ -68,6 +75,8 @@ struct Server {
     session: String,
     keystore: Keystore,
     member_secret: Option<MemberSecret>,
+    address_secret: Option<AddressSecret>,
+    carts: Arc<Carts>,
     actions: Actions,
 }
 
@@ -80,6 +89,8 @@ impl Wallet {
     pub async fn bind(chain: ChainClient, store: Option<Client>, options: WalletOptions) -> io::Result<Self> {
         let listener = Bounded::bind((Ipv4Addr::LOCALHOST, options.port).into(), None, CONNECTIONS).await?;
         let server = Server {
+            carts: Arc::new(Carts::new(options.cart_directory, chain.genesis().id().0.into())),
+            address_secret: options.address_secret,
             site: Arc::new(Site::new(chain, store)),
             host: format!("wallet-{:.20}.localhost:{}", secret(), listener.local_addr()?.address.port()),
             link_key: secret(),
@@ -139,8 +150,10 @@ impl Server {
     }
 
     async fn route(&self, request: &Request, visit: &Visit<'_>, key: &KeyFile) -> Result<Reply> {
-        let (planner, query) =
-            (Planner { visit, key, member_secret: self.member_secret.as_ref() }, &request.query);
+        let (planner, query) = (
+            Planner { visit, key, member_secret: self.member_secret.as_ref(), carts: &self.carts },
+            &request.query,
+        );
         match (request.is_post, &request.segments()[..]) {
             (false, []) => {
                 home::page(visit, key, self.keystore.is_encrypted()).boxed().await.map(Reply::Page)
@@ -163,6 +176,18 @@ impl Server {
                     Err(error) => forms::page(visit, name, &form, Some(error)).boxed().await.map(Reply::Page),
                     reply => reply,
                 }
+            }
+            (false, ["cart"]) => {
+                mall::cart_page::page(visit, &self.carts, &key.account()).boxed().await.map(Reply::Page)
+            }
+            (true, ["cart", action]) => {
+                mall::cart_page::change(visit, (&self.carts, &key.account()), action, &request.form().await?)
+                    .boxed()
+                    .await
+            }
+            (is_post, ["orders", id, "address"]) => {
+                let secret = self.address_secret.clone().unwrap_or_else(|| AddressSecret::of(key));
+                mall::address::page(visit, parsed(id)?, &secret, is_post).boxed().await.map(Reply::Page)
             }
             (false, ["request"]) => request::page(visit, query).map(Reply::Page),
             (false, ["actions", id]) => self.actions.page(id).map(Reply::Page),

@@ -2,12 +2,15 @@
 //!
 //! Symbols, decimals and merchants are read with proofs here, so a validator cannot redirect a payment.
 
+use std::sync::Arc;
+
 use axum::body::Bytes;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 use wmall_chain_api::{Hex, KeyFile, MemberSecret, SimulationView, parse_amount};
 use wmall_chain_runtime::exchange::PRICE_DECIMALS;
 use wmall_chain_runtime::gov::MAX_TITLE;
+use wmall_chain_runtime::mall::Act as Mall;
 use wmall_chain_runtime::members::Right;
 use wmall_chain_runtime::payments::Note;
 use wmall_chain_runtime::point::{BPS, POINT, POINT_DECIMALS};
@@ -16,17 +19,19 @@ use wmall_chain_runtime::wmall::DECIDING_MODULES;
 use wmall_chain_runtime::{
     accounts, council, decode_act, error_code, exchange, members, payments, points, reserve, settlement,
 };
-use wmall_client::{ChainClient, ChainError};
+use wmall_client::ChainClient;
 use wmall_dashboard::Cell;
 use wmall_ledger::{AccountId, AssetId, Body, MAX_LANES, Transaction, Unsigned, decode, show_key};
 use wmall_rbft::{Checker, Zip215};
 use wmall_runtime::clock::now_ms;
-use wmall_till::{DecimalMark, Export, TillError, member_number};
+use wmall_till::{Export, member_number};
 
 use super::actions::{Plan, Review};
-use super::wmall;
+use super::mall::cart::Carts;
+use super::mall::plans::Import;
+use super::{mall, wmall};
 use crate::cells::{self, count};
-use crate::error::{PageError, Result, denied, invalid, unavailable};
+use crate::error::{PageError, Result, denied, invalid, invalid_file, mistyped, unavailable};
 use crate::http::Params;
 use crate::names::point;
 use crate::pages::history::note;
@@ -44,6 +49,7 @@ pub(super) struct Planner<'a> {
     pub(super) visit: &'a Visit<'a>,
     pub(super) key: &'a KeyFile,
     pub(super) member_secret: Option<&'a MemberSecret>,
+    pub(super) carts: &'a Arc<Carts>,
 }
 
 fn amount(form: &Params, decimals: u8) -> Result<u64> {
@@ -58,10 +64,6 @@ fn choice<T: DeserializeOwned>(form: &Params, name: &str) -> Result<T> {
 /// Every payment gets a reference, with which the ledger counts it once.
 fn reference(form: &Params) -> Result<String> {
     Ok(form.optional("reference")?.unwrap_or_else(|| format!("wallet-{:.16}", secret())))
-}
-
-fn mistyped(error: ChainError) -> PageError {
-    if let ChainError::NotFound(why) = error { invalid(why) } else { error.into() }
 }
 
 impl Planner<'_> {
@@ -390,28 +392,12 @@ impl Planner<'_> {
         let program = self.chain().points(&form.get("merchant")?).await.map_err(mistyped)?;
         let (secret, columns, per) =
             (self.secret_of(&program)?, form.optional("columns")?.unwrap_or_default(), form.get("per")?);
-        let mark = [("point", DecimalMark::Point), ("comma", DecimalMark::Comma)]
-            .into_iter()
-            .find(|(name, _)| *name == form.text("decimal"));
-        let read =
-            move || Export::read(std::io::Cursor::new(file), &columns, mark.map(|(_, mark)| mark), per);
+        let mark = form.optional("decimal")?;
+        let read = move || Export::read(std::io::Cursor::new(file), &columns, mark, per);
         let export = tokio::task::spawn_blocking(read)
             .await
             .map_err(|why| unavailable("internal", why))?
-            .map_err(|why| {
-                let hint = if let TillError::Invalid { hint, .. } = why {
-                    format!("; {hint}")
-                } else {
-                    String::new()
-                };
-                let reason = format!("{why}{hint}")
-                    .replace("--columns", "\"Other column names\"")
-                    .replace("--decimal point or --decimal comma", "\"Decimal mark\"");
-                PageError {
-                    code: "invalid_file",
-                    ..invalid(reason).hint("Nothing was sent. Choose the file again.")
-                }
-            })?;
+            .map_err(invalid_file)?;
         let (totals, fees) = (export.totals, self.chain().parameters().await?.fees);
         let fee = match [fees.base, fees.per_byte, fees.per_leaf] {
             [0, 0, 0] => "none".into(),
@@ -452,6 +438,11 @@ impl Planner<'_> {
     pub(super) async fn review(&self, name: &str, form: &Params, file: Bytes) -> Result<Review> {
         match name {
             "upload_till_export" => return Box::pin(self.import(form, file)).await,
+            "upload_catalogue" | "list_product" => {
+                let file = (name == "upload_catalogue").then_some(file);
+                let (import, summary, facts) = Box::pin(Import::prepare(self.visit, form, file)).await?;
+                return Ok(Review { summary, facts, plan: Plan::Catalogue(import.into()) });
+            }
             "review_decision" => {
                 return Box::pin(
                     self.decision(decode(&file).map_err(|_| invalid("this file is not a decision"))?),
@@ -461,7 +452,19 @@ impl Planner<'_> {
             _ => {}
         }
         let (mut facts, chain) = (Facts::new(), self.chain().genesis().id());
-        let body = if let Some(body) = Box::pin(self.of_council(name, form)).await? {
+        let mut checkout = None;
+        let body = if name == "checkout" {
+            let buyer = (self.carts, self.key.account());
+            let (purchase, rest) =
+                Box::pin(mall::checkout::prepare(self.visit, buyer, form, &mut facts)).await?;
+            checkout = Some(Box::new(rest));
+            Mall::Place(purchase.into()).body()
+        } else if let Some(act) =
+            Box::pin(mall::plans::action((self.visit, self.key), (name, form), reference(form)?, &mut facts))
+                .await?
+        {
+            act.body()
+        } else if let Some(body) = Box::pin(self.of_council(name, form)).await? {
             if wmall::association(self.visit).await?.since_ms.is_none() {
                 // Lane 0 is for changes of the validators. Two open drafts in one lane exclude each other.
                 let lane = 1 + wmall_runtime::random::bytes::<1>()[0] % (MAX_LANES as u8 - 1);
@@ -484,6 +487,10 @@ impl Planner<'_> {
         };
         let unsigned = Unsigned::new(&chain, self.key.account(), 0, 0, body);
         let (fee, summary, more) = self.simulate(&unsigned, &[self.key.public()]).await?;
-        Ok(Review { summary, facts: [facts, more].concat(), plan: Plan::Own(Box::new(unsigned), fee) })
+        Ok(Review {
+            summary,
+            facts: [facts, more].concat(),
+            plan: Plan::Own(Box::new(unsigned), fee, checkout),
+        })
     }
 }

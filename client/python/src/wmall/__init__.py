@@ -3,6 +3,7 @@
 from .addresses import parse_account
 from .amounts import parse_amount, show_amount
 from .client import Client
+from .delivery import SealedAddress, address_object, open_address, seal_address
 from .errors import WmallError
 from .generated import Action, DecodedEvent
 from .keys import Key, MemberSecret
@@ -20,11 +21,15 @@ __all__ = [
     "Key",
     "MemberSecret",
     "Place",
+    "SealedAddress",
     "WmallError",
+    "address_object",
     "decode_action",
     "encode_action",
     "encode_transaction",
+    "open_address",
     "parse_account",
     "parse_amount",
+    "seal_address",
     "show_amount",
 ]

@@ -1,9 +1,24 @@
 """The client: the reads of `Reader`, and the calls that send transactions."""
 
 from collections.abc import Sequence
+from typing import Any
 
+from .delivery import SealedAddress, address_key
 from .errors import WmallError
-from .generated import Action, MarketSide, MarketTerms, PaymentsNote, PointsCustomer, PointsEntry
+from .generated import (
+    Action,
+    MallConversion,
+    MallListing,
+    MallPurchase,
+    MallStep,
+    MallTarget,
+    MallTerms,
+    MarketSide,
+    MarketTerms,
+    PaymentsNote,
+    PointsCustomer,
+    PointsEntry,
+)
 from .keys import Key, MemberSecret
 from .network import Network
 from .reader import Reader
@@ -118,3 +133,61 @@ class Client(Reader):
     def vote(self, key: Key, proposal: int, *, approves: bool) -> Executed:
         """Votes on a proposal, in place of an earlier vote."""
         return self.execute(key, {"gov": {"vote": {"proposal": proposal, "approves": approves}}})
+
+    def open_shop(self, key: Key, *, address_bucket: str = "", referral_bps: int = 0, earn: int = 0) -> Executed:
+        """Opens the merchant's shop and pays its stake, or replaces its terms. `earn` is in units of points per POINT."""
+        terms: MallTerms = {
+            "address_key": address_key(key.address_secret()),
+            "address_bucket": address_bucket,
+            "referral_bps": referral_bps,
+            "earn": earn,
+        }
+        return self.execute(key, {"mall": {"open": terms}})
+
+    def list_products(self, key: Key, products: list[MallListing], *, merchant: str | None = None) -> Executed:
+        """Adds or changes up to 64 products. Finance staff must name the `merchant`."""
+        return self.execute(key, {"mall": {"list": {"merchant": merchant or key.address, "products": products}}})
+
+    def buy(
+        self,
+        key: Key,
+        merchant: str,
+        lines: Sequence[tuple[str, int]],
+        *,
+        max_total: int,
+        min_return_days: int = 0,
+        convert: Sequence[MallConversion] = (),
+        address: SealedAddress | None = None,
+        referrer: str | None = None,
+        reference: str = "",
+    ) -> int:
+        """Orders quantities of SKUs, and returns the order's number. With a reference, a retry returns the same one."""
+        purchase: MallPurchase = {
+            "merchant": merchant,
+            "lines": [{"sku": sku, "quantity": quantity} for sku, quantity in lines],
+            "max_total": max_total,
+            "min_return_days": min_return_days,
+            "convert": list(convert),
+            "address": address.digest if address else None,
+            "referrer": referrer,
+            "reference": reference,
+        }
+        done = self.execute(key, {"mall": {"place": purchase}})
+        if done.is_repeat:
+            done = self.transaction(self.table_entry("payments.references", (key.address, reference))["transaction"])
+        events: list[Any] = done.events
+        return int(next(event["mall"]["order"]["order"] for event in events if "mall" in event))
+
+    def update_order(self, key: Key, order: int, step: MallStep) -> Executed:
+        """Takes a step for an order of the mall, such as "accept" or {"ship": {"tracking": ""}}."""
+        return self.execute(key, {"mall": {"update": {"order": order, "step": step}}})
+
+    def bid(
+        self, key: Key, product: str, units: int, *, keyword: str | None = None, merchant: str | None = None
+    ) -> Executed:
+        """Bids units of WMALL to advertise a product code in the next period, with a keyword or else a banner."""
+        target: MallTarget = "banner" if keyword is None else {"keyword": keyword}
+        shop = merchant or key.address
+        return self.execute(
+            key, {"mall": {"bid": {"merchant": shop, "target": target, "product": product, "units": units}}}
+        )

@@ -225,6 +225,92 @@ IssuersEvent = (
     | IssuersEvent_Frozen
 )
 KeysSetKeys = TypedDict("KeysSetKeys", {"keys": list[bytes], "threshold": int})
+MallTerms = TypedDict("MallTerms", {"address_key": bytes, "address_bucket": str, "referral_bps": int, "earn": int})
+MallAttribute = TypedDict("MallAttribute", {"name": str, "value": str})
+MallDetails = TypedDict("MallDetails", {"code": str, "name": str, "category": str, "attributes": list[MallAttribute], "return_days": int, "description": bytes | None, "images": list[bytes]})
+MallVariant = TypedDict("MallVariant", {"sku": str, "name": str, "price": int | None, "limit": int | None, "stock": int | None})
+MallListing = TypedDict("MallListing", {"details": MallDetails, "variants": list[MallVariant]})
+MallStockChange_Add = TypedDict("MallStockChange_Add", {"add": int})
+MallStockChange_Remove = TypedDict("MallStockChange_Remove", {"remove": int})
+MallStockChange_Set = TypedDict("MallStockChange_Set", {"set": int})
+MallStockChange = (
+    MallStockChange_Add
+    | MallStockChange_Remove
+    | MallStockChange_Set
+)
+MallUnits = TypedDict("MallUnits", {"sku": str, "quantity": int})
+MallConversion = TypedDict("MallConversion", {"merchant": str, "units": int, "limit": int})
+MallPurchase = TypedDict("MallPurchase", {"merchant": str, "lines": list[MallUnits], "max_total": int, "min_return_days": int, "convert": list[MallConversion], "address": bytes | None, "referrer": str | None, "reference": str})
+MallStep_RejectFields = TypedDict("MallStep_RejectFields", {"reason": str})
+MallStep_Reject = TypedDict("MallStep_Reject", {"reject": MallStep_RejectFields})
+MallStep_ShipFields = TypedDict("MallStep_ShipFields", {"tracking": str})
+MallStep_Ship = TypedDict("MallStep_Ship", {"ship": MallStep_ShipFields})
+MallStep_ReturnFields = TypedDict("MallStep_ReturnFields", {"lines": list[MallUnits], "reason": str})
+MallStep_Return = TypedDict("MallStep_Return", {"return": MallStep_ReturnFields})
+MallStep_RefundFields = TypedDict("MallStep_RefundFields", {"restock": bool})
+MallStep_Refund = TypedDict("MallStep_Refund", {"refund": MallStep_RefundFields})
+MallStep_DisputeFields = TypedDict("MallStep_DisputeFields", {"reason": str})
+MallStep_Dispute = TypedDict("MallStep_Dispute", {"dispute": MallStep_DisputeFields})
+MallStep_RuleFields = TypedDict("MallStep_RuleFields", {"refund": int, "penalty": int, "reason": str})
+MallStep_Rule = TypedDict("MallStep_Rule", {"rule": MallStep_RuleFields})
+MallStep_RateFields = TypedDict("MallStep_RateFields", {"sku": str, "stars": int})
+MallStep_Rate = TypedDict("MallStep_Rate", {"rate": MallStep_RateFields})
+MallStep = (
+    Literal["accept", "cancel", "receive", "close"]
+    | MallStep_Reject
+    | MallStep_Ship
+    | MallStep_Return
+    | MallStep_Refund
+    | MallStep_Dispute
+    | MallStep_Rule
+    | MallStep_Rate
+)
+MallTarget_Keyword = TypedDict("MallTarget_Keyword", {"keyword": str})
+MallTarget = (
+    Literal["banner"]
+    | MallTarget_Keyword
+)
+MallAct_Open = TypedDict("MallAct_Open", {"open": MallTerms})
+MallAct_ListFields = TypedDict("MallAct_ListFields", {"merchant": str, "products": list[MallListing]})
+MallAct_List = TypedDict("MallAct_List", {"list": MallAct_ListFields})
+MallAct_DelistFields = TypedDict("MallAct_DelistFields", {"merchant": str, "skus": list[str]})
+MallAct_Delist = TypedDict("MallAct_Delist", {"delist": MallAct_DelistFields})
+MallAct_StockFields = TypedDict("MallAct_StockFields", {"merchant": str, "sku": str, "change": MallStockChange, "reference": str})
+MallAct_Stock = TypedDict("MallAct_Stock", {"stock": MallAct_StockFields})
+MallAct_Place = TypedDict("MallAct_Place", {"place": MallPurchase})
+MallAct_UpdateFields = TypedDict("MallAct_UpdateFields", {"order": int, "step": MallStep})
+MallAct_Update = TypedDict("MallAct_Update", {"update": MallAct_UpdateFields})
+MallAct_BidFields = TypedDict("MallAct_BidFields", {"merchant": str, "target": MallTarget, "product": str, "units": int})
+MallAct_Bid = TypedDict("MallAct_Bid", {"bid": MallAct_BidFields})
+MallAct_BuyReportFields = TypedDict("MallAct_BuyReportFields", {"merchant": str, "until_ms": int, "limit": int})
+MallAct_BuyReport = TypedDict("MallAct_BuyReport", {"buy_report": MallAct_BuyReportFields})
+MallAct = (
+    Literal["close", "unstake"]
+    | MallAct_Open
+    | MallAct_List
+    | MallAct_Delist
+    | MallAct_Stock
+    | MallAct_Place
+    | MallAct_Update
+    | MallAct_Bid
+    | MallAct_BuyReport
+)
+MallOrderState = (
+    Literal["placed", "accepted", "shipped", "received", "returning", "disputed", "closed", "returned", "rejected", "cancelled", "expired"]
+)
+MallEvent_OrderFields = TypedDict("MallEvent_OrderFields", {"order": int, "state": MallOrderState})
+MallEvent_Order = TypedDict("MallEvent_Order", {"order": MallEvent_OrderFields})
+MallEvent = (
+    MallEvent_Order
+)
+MallDelivery = TypedDict("MallDelivery", {"bucket": str, "digest": bytes})
+MallPayout = TypedDict("MallPayout", {"proceeds": int, "fee": int, "commission": int, "points": int})
+MallChange = TypedDict("MallChange", {"state": MallOrderState, "at_ms": int, "note": str})
+MallOrder = TypedDict("MallOrder", {"id": int, "buyer": str, "merchant": str, "state": MallOrderState, "deadline_ms": int | None, "total": int, "refunded": int, "delivery": MallDelivery | None, "referrer": str | None, "fee_bps": int, "referral_bps": int, "earn": int, "payout": MallPayout | None, "history": list[MallChange], "timer": int})
+MallLine = TypedDict("MallLine", {"sku": str, "product": int, "price": int, "quantity": int, "returning": int, "returned": int, "return_days": int, "stars": int | None, "category": int, "is_limited": bool})
+MallRatings = TypedDict("MallRatings", {"count": int, "stars": int})
+MallShop = TypedDict("MallShop", {"merchant": str, "is_open": bool, "stake": int, "terms": MallTerms, "ratings": MallRatings})
+MallProduct = TypedDict("MallProduct", {"id": int, "merchant": str, "details": MallDetails, "skus": list[str], "ratings": MallRatings})
 MarketPair = TypedDict("MarketPair", {"decimals": int, "bids": int, "asks": int, "auction_ms": int | None, "auctions": int})
 MarketSide = (
     Literal["buy", "sell"]
@@ -441,7 +527,7 @@ SettlementEvent = (
     | SettlementEvent_Paid
 )
 SettlementLineKind = (
-    Literal["points_sold", "points_bought", "fee", "deposit", "withdrawal", "payout", "refund"]
+    Literal["points_sold", "points_bought", "fee", "deposit", "withdrawal", "payout", "refund", "sales", "returns", "mall_fee", "commissions", "proceeds"]
 )
 SettlementLine = TypedDict("SettlementLine", {"kind": SettlementLineKind, "count": int, "units": int})
 SettlementPeriod = TypedDict("SettlementPeriod", {"merchant": str, "name": str, "number": int, "from_ms": int, "until_ms": int, "opening": int, "closing": int, "lines": list[SettlementLine], "previous": bytes})
@@ -464,6 +550,7 @@ Action_Equity = TypedDict("Action_Equity", {"equity": EquityAct})
 Action_Rewards = TypedDict("Action_Rewards", {"rewards": RewardsAct})
 Action_Market = TypedDict("Action_Market", {"market": MarketAct})
 Action_Gov = TypedDict("Action_Gov", {"gov": GovAct})
+Action_Mall = TypedDict("Action_Mall", {"mall": MallAct})
 Action = (
     Action_Assets
     | Action_Records
@@ -481,6 +568,7 @@ Action = (
     | Action_Rewards
     | Action_Market
     | Action_Gov
+    | Action_Mall
 )
 DecodedEvent_Ledger = TypedDict("DecodedEvent_Ledger", {"ledger": LedgerEvent})
 DecodedEvent_Assets = TypedDict("DecodedEvent_Assets", {"assets": AssetsAssetCreated})
@@ -493,6 +581,7 @@ DecodedEvent_Points = TypedDict("DecodedEvent_Points", {"points": PointsEvent})
 DecodedEvent_Exchange = TypedDict("DecodedEvent_Exchange", {"exchange": ExchangeEvent})
 DecodedEvent_Settlement = TypedDict("DecodedEvent_Settlement", {"settlement": SettlementEvent})
 DecodedEvent_Gov = TypedDict("DecodedEvent_Gov", {"gov": GovEvent})
+DecodedEvent_Mall = TypedDict("DecodedEvent_Mall", {"mall": MallEvent})
 DecodedEvent = (
     DecodedEvent_Ledger
     | DecodedEvent_Assets
@@ -505,6 +594,7 @@ DecodedEvent = (
     | DecodedEvent_Exchange
     | DecodedEvent_Settlement
     | DecodedEvent_Gov
+    | DecodedEvent_Mall
 )
 
 LAYOUTS: dict[str, list[Any]] = {
@@ -665,6 +755,72 @@ LAYOUTS: dict[str, list[Any]] = {
         "frozen": ["struct", {"asset": "u32", "account": "account", "frozen": "bool"}],
     }],
     "KeysSetKeys": ["struct", {"keys": ["list", ["fixed", 32]], "threshold": "u8"}],
+    "MallTerms": ["struct", {"address_key": ["fixed", 32], "address_bucket": "string", "referral_bps": "u16", "earn": "u64"}],
+    "MallAttribute": ["struct", {"name": "string", "value": "string"}],
+    "MallDetails": ["struct", {"code": "string", "name": "string", "category": "string", "attributes": ["list", "MallAttribute"], "return_days": "u16", "description": ["option", ["fixed", 32]], "images": ["list", ["fixed", 32]]}],
+    "MallVariant": ["struct", {"sku": "string", "name": "string", "price": ["option", "u64"], "limit": ["option", "u32"], "stock": ["option", "u32"]}],
+    "MallListing": ["struct", {"details": "MallDetails", "variants": ["list", "MallVariant"]}],
+    "MallStockChange": ["enum", {
+        "add": "u32",
+        "remove": "u32",
+        "set": "u32",
+    }],
+    "MallUnits": ["struct", {"sku": "string", "quantity": "u32"}],
+    "MallConversion": ["struct", {"merchant": "account", "units": "u64", "limit": "u64"}],
+    "MallPurchase": ["struct", {"merchant": "account", "lines": ["list", "MallUnits"], "max_total": "u64", "min_return_days": "u16", "convert": ["list", "MallConversion"], "address": ["option", ["fixed", 32]], "referrer": ["option", "account"], "reference": "string"}],
+    "MallStep": ["enum", {
+        "accept": "unit",
+        "reject": ["struct", {"reason": "string"}],
+        "cancel": "unit",
+        "ship": ["struct", {"tracking": "string"}],
+        "receive": "unit",
+        "return": ["struct", {"lines": ["list", "MallUnits"], "reason": "string"}],
+        "refund": ["struct", {"restock": "bool"}],
+        "dispute": ["struct", {"reason": "string"}],
+        "rule": ["struct", {"refund": "u64", "penalty": "u64", "reason": "string"}],
+        "close": "unit",
+        "rate": ["struct", {"sku": "string", "stars": "u8"}],
+    }],
+    "MallTarget": ["enum", {
+        "banner": "unit",
+        "keyword": "string",
+    }],
+    "MallAct": ["enum", {
+        "open": "MallTerms",
+        "close": "unit",
+        "unstake": "unit",
+        "list": ["struct", {"merchant": "account", "products": ["list", "MallListing"]}],
+        "delist": ["struct", {"merchant": "account", "skus": ["list", "string"]}],
+        "stock": ["struct", {"merchant": "account", "sku": "string", "change": "MallStockChange", "reference": "string"}],
+        "place": "MallPurchase",
+        "update": ["struct", {"order": "u64", "step": "MallStep"}],
+        "bid": ["struct", {"merchant": "account", "target": "MallTarget", "product": "string", "units": "u64"}],
+        "buy_report": ["struct", {"merchant": "account", "until_ms": "u64", "limit": "u64"}],
+    }],
+    "MallOrderState": ["enum", {
+        "placed": "unit",
+        "accepted": "unit",
+        "shipped": "unit",
+        "received": "unit",
+        "returning": "unit",
+        "disputed": "unit",
+        "closed": "unit",
+        "returned": "unit",
+        "rejected": "unit",
+        "cancelled": "unit",
+        "expired": "unit",
+    }],
+    "MallEvent": ["enum", {
+        "order": ["struct", {"order": "u64", "state": "MallOrderState"}],
+    }],
+    "MallDelivery": ["struct", {"bucket": "string", "digest": ["fixed", 32]}],
+    "MallPayout": ["struct", {"proceeds": "u64", "fee": "u64", "commission": "u64", "points": "u64"}],
+    "MallChange": ["struct", {"state": "MallOrderState", "at_ms": "u64", "note": "string"}],
+    "MallOrder": ["struct", {"id": "u64", "buyer": "account", "merchant": "account", "state": "MallOrderState", "deadline_ms": ["option", "u64"], "total": "u64", "refunded": "u64", "delivery": ["option", "MallDelivery"], "referrer": ["option", "account"], "fee_bps": "u16", "referral_bps": "u16", "earn": "u64", "payout": ["option", "MallPayout"], "history": ["list", "MallChange"], "timer": "u128"}],
+    "MallLine": ["struct", {"sku": "string", "product": "u32", "price": "u64", "quantity": "u32", "returning": "u32", "returned": "u32", "return_days": "u16", "stars": ["option", "u8"], "category": "u64", "is_limited": "bool"}],
+    "MallRatings": ["struct", {"count": "u64", "stars": "u64"}],
+    "MallShop": ["struct", {"merchant": "account", "is_open": "bool", "stake": "u64", "terms": "MallTerms", "ratings": "MallRatings"}],
+    "MallProduct": ["struct", {"id": "u32", "merchant": "account", "details": "MallDetails", "skus": ["list", "string"], "ratings": "MallRatings"}],
     "MarketPair": ["struct", {"decimals": "u8", "bids": "u16", "asks": "u16", "auction_ms": ["option", "u64"], "auctions": "u64"}],
     "MarketSide": ["enum", {
         "buy": "unit",
@@ -800,6 +956,11 @@ LAYOUTS: dict[str, list[Any]] = {
         "withdrawal": "unit",
         "payout": "unit",
         "refund": "unit",
+        "sales": "unit",
+        "returns": "unit",
+        "mall_fee": "unit",
+        "commissions": "unit",
+        "proceeds": "unit",
     }],
     "SettlementLine": ["struct", {"kind": "SettlementLineKind", "count": "u64", "units": "u64"}],
     "SettlementPeriod": ["struct", {"merchant": "account", "name": "string", "number": "u32", "from_ms": "u64", "until_ms": "u64", "opening": "u64", "closing": "u64", "lines": ["list", "SettlementLine"], "previous": ["fixed", 32]}],
@@ -827,6 +988,7 @@ MODULES: dict[str, tuple[int, Any, Any]] = {
     "rewards": (14, "RewardsAct", "unit"),
     "market": (15, "MarketAct", "unit"),
     "gov": (16, "GovAct", "GovEvent"),
+    "mall": (17, "MallAct", "MallEvent"),
 }
 
 # The module and name of each table, and the layouts of its keys and values.
@@ -851,6 +1013,10 @@ TABLES: dict[str, tuple[int, str, Any, Any]] = {
     "gov.proposals": (16, "proposals", "position", "GovProposal"),
     "gov.roll-call": (16, "roll-call", "unit", "GovRollCall"),
     "gov.presence": (16, "presence", "unit", ["list", "GovPresence"]),
+    "mall.orders": (17, "orders", "position", "MallOrder"),
+    "mall.lines": (17, "lines", "position", ["list", "MallLine"]),
+    "mall.shops": (17, "shops", "account", "MallShop"),
+    "mall.products": (17, "products", "position", "MallProduct"),
     "market.pairs": (15, "pairs", "u32", "MarketPair"),
     "market.orders": (15, "orders", "position", "MarketOrder"),
     "market.auctions": (15, "auctions", "position", "MarketAuction"),
@@ -973,4 +1139,19 @@ RESULT_CODES: dict[int, tuple[str, str]] = {
     1610: ("no_effect", "too many proposals are in their vote: 4 of this proposer, or 64 in all"),
     1611: ("no_effect", "there is no such proposal, or its vote has ended"),
     1612: ("no_effect", "only the seats vote on a protocol matter, with the member's or the validator's key"),
+    1700: ("no_effect", "the merchant has not opened a shop (`wmall mall open`)"),
+    1701: ("no_effect", "the shop is closed, or its stake is too low; the merchant can run `wmall mall open`"),
+    1702: ("no_effect", "the shop does not sell this product or variant"),
+    1703: ("out_of_stock", "too few units are in stock"),
+    1704: ("no_effect", "the order exceeds a variant's limit per buyer"),
+    1705: ("terms_changed", "the price is higher, or the return period shorter, than the transaction allows"),
+    1706: ("no_effect", "there is no order with this number"),
+    1707: ("no_effect", "the sender may not take this step for this order"),
+    1708: ("wrong_state", "the order's state does not allow this step, or its deadline has passed"),
+    1709: ("no_effect", "the order does not have these units, or their return period has ended"),
+    1710: ("no_effect", "this product of the order has been rated already"),
+    1711: ("no_effect", "the shop still has open orders, so its stake cannot be withdrawn yet"),
+    1712: ("no_effect", "the bid is too low"),
+    1713: ("no_effect", "no finished report with a large enough group ends at this time"),
+    1714: ("no_effect", "another product of the shop has this SKU; delist it first"),
 }

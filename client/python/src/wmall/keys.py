@@ -76,6 +76,10 @@ class Key:
         """Returns the member secret of the merchant that has this key."""
         return MemberSecret(derive("member secret", self._key.private_bytes_raw()))
 
+    def address_secret(self) -> bytes:
+        """Returns the secret that opens the delivery addresses of the shop that this key has opened."""
+        return derive("address secret", self._key.private_bytes_raw())
+
 
 class MemberSecret:
     """The key of the hash that hides a merchant's member numbers. It cannot sign anything."""

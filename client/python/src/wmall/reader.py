@@ -9,7 +9,7 @@ from typing import Any
 from .addresses import parse_account, parse_id
 from .codec import decode, derive, encode
 from .errors import WmallError
-from .generated import TABLES, Checkpoint, Holding, PointsCard, Receipt, Unsigned
+from .generated import TABLES, Checkpoint, Holding, MallLine, MallOrder, MallShop, PointsCard, Receipt, Unsigned
 from .keys import MemberSecret
 from .merkle import Leaf, proven_page, proven_value, require
 from .network import Network, Peer
@@ -186,6 +186,27 @@ class Reader:
         if not (isinstance(quoted, str) and quoted.isascii() and quoted.isdigit() and len(quoted) <= 20):
             raise WmallError("not_found", "there is no quote: a merchant has no rate, or the quantity is too large")
         return int(quoted)
+
+    def shop(self, merchant: str) -> MallShop:
+        """Returns the shop of the merchant with this address, proven."""
+        shop: MallShop | None = self.table_entry("mall.shops", merchant)
+        if shop is None:
+            raise WmallError("not_found", f"{merchant} has no shop")
+        return shop
+
+    def search(
+        self, text: str = "", *, category: str | None = None, merchant: str | None = None, start: int | None = None
+    ) -> Any:
+        """Returns a page of products as JSON, with `offers` and the `next` start. It has no proof."""
+        search = {"text": text, "category": category, "merchant": merchant, "from": start}
+        return self.query("mall", {"search": {**search, "at_ms": time.time_ns() // 1_000_000}})
+
+    def mall_order(self, number: int) -> tuple[MallOrder, list[MallLine]]:
+        """Returns an order of the mall and its lines, proven."""
+        order, lines = self.table_entry("mall.orders", number), self.table_entry("mall.lines", number)
+        if order is None or lines is None:
+            raise WmallError("not_found", f"there is no order {number}")
+        return order, lines
 
     def transaction(self, id: str) -> Executed:
         """Returns a final transaction, proven. Raises `not_found` if it is unknown or not final yet."""

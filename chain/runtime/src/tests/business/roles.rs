@@ -169,7 +169,7 @@ fn another_module_cannot_reclaim_issue_or_post() {
                 units: 1,
                 fee_bps: 0,
             };
-            _ = crate::settlement::post(context, &posting);
+            _ = crate::settlement::post(context, posting);
         }),
     ];
     for (number, intruder) in intruders.iter().enumerate() {

@@ -2,6 +2,7 @@
 
 mod association;
 mod income;
+mod mall;
 mod model;
 mod parameters;
 mod trading;

@@ -6,7 +6,7 @@ use serde_json::Value;
 use wmall_chain_api::{DecodedEvent, Hex, TransactionState};
 use wmall_chain_runtime::gov::proposed_in;
 use wmall_chain_runtime::records::Record;
-use wmall_chain_runtime::{accounts, decode_act, describe, error_code, explain, first_use, points};
+use wmall_chain_runtime::{accounts, decode_act, describe, error_code, explain, first_use, mall, points};
 use wmall_client::ChainClient;
 use wmall_ledger::{Event, FinalReceipt, HoldState, LedgerEvent, Unsigned};
 
@@ -41,6 +41,9 @@ pub(crate) struct Done {
     /// Id of the hold that the transaction placed.
     #[serde(skip_serializing_if = "Option::is_none")]
     hold: Option<String>,
+    /// Number of the mall's order whose state the transaction changed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    order: Option<u64>,
     /// Present if this transaction only repeated the reference of the one with this id, and moved no amount.
     #[serde(skip_serializing_if = "Option::is_none")]
     repeats: Option<Hex>,
@@ -115,6 +118,7 @@ pub(crate) async fn print(
         action: action.unwrap_or_default(),
         events: receipt.events.iter().map(Into::into).collect(),
         hold: receipt.ledger_events().find_map(placed),
+        order: mall::Event::order_in(receipt).map(|(order, _)| order),
         repeats: first_use(receipt).map(Into::into),
         repeated,
     };
@@ -141,9 +145,12 @@ pub(crate) async fn print(
         let events =
             done.repeats.map(|first| ("repeat", no_payment(first))).into_iter().chain(events).chain(debts);
         let proposal = proposed_in(receipt).map(|id| ("proposal", id.to_string()));
+        let order = mall::Event::order_in(receipt)
+            .map(|(id, state)| ("order", format!("{id}, {state:?}").to_lowercase()));
         let lines = of_sender
             .chain(events)
             .chain(proposal)
+            .chain(order)
             .chain(done.reason.clone().map(|reason| ("failed", reason)));
         let head = format!("{} is final in block {}", done.id, done.height);
         lines.fold(head, |all, (name, text)| format!("{all}\n  {name:<10}{text}"))

@@ -70,6 +70,24 @@ impl ExecuteArgs {
     pub(crate) fn is_draft(&self) -> bool {
         self.draft.is_some()
     }
+
+    /// Returns the account that a draft is signed for, if it is not the key's own.
+    pub(crate) fn shared_account(&self) -> Option<AccountId> {
+        self.as_account
+    }
+
+    /// Returns the key and the sponsor's key, and a transaction with this body.
+    fn prepare(
+        &self,
+        chain: &ChainClient,
+        body: Body,
+    ) -> Result<(KeyFile, Option<KeyFile>, Unsigned), Failure> {
+        let (key, sponsor) = (load(&self.sign.key)?, self.sponsor.as_deref().map(load).transpose()?);
+        let sponsor = sponsor.filter(|sponsor| sponsor.public() != key.public());
+        let unsigned = Unsigned::new(&chain.genesis().id(), key.account(), 0, 0, body);
+        let fee_payer = sponsor.as_ref().map(KeyFile::account);
+        Ok((key, sponsor, Unsigned { fee_payer, ..unsigned }))
+    }
 }
 
 /// A transaction that is not in any block.
@@ -102,6 +120,8 @@ async fn simulate(chain: &ChainClient, unsigned: &Unsigned, signers: &[PublicKey
     let hint = match code {
         "reference_used" => "`wmall chain reference` shows its first use; choose another reference",
         "daily_limit" => "`wmall member staff ls` shows the limit and today's use",
+        "out_of_stock" | "terms_changed" => "`wmall mall product` shows the current stock and prices",
+        "wrong_state" => "`wmall order show` shows the order's state and deadline",
         "slippage" => "`wmall exchange quote` shows the current result",
         "stale_rate" | "empty_deposit" | "deposit_overdue" => {
             "`wmall points show` shows the merchant's rate and deposit"
@@ -116,6 +136,15 @@ async fn is_known(chain: &ChainClient, id: Hex) -> bool {
     chain.transaction_status(id).await.is_ok_and(|status| matches!(status.state, Pending | Ordered | Final))
 }
 
+/// Simulates a new transaction, unless it is a draft or the user has turned that off.
+pub(crate) async fn check(chain: &ChainClient, body: Body, args: &ExecuteArgs) -> Result<(), Failure> {
+    if args.is_draft() || args.send.skip_simulation {
+        return Ok(());
+    }
+    let (key, sponsor, unsigned) = args.prepare(chain, body)?;
+    simulate(chain, &unsigned, &Vec::from_iter([&key].into_iter().chain(&sponsor).map(KeyFile::public))).await
+}
+
 /// Signs and sends a new transaction.
 pub(crate) async fn execute(
     context: &Context,
@@ -123,17 +152,11 @@ pub(crate) async fn execute(
     body: Body,
     args: &ExecuteArgs,
 ) -> Result<(), Failure> {
-    let (key, sponsor) = (load(&args.sign.key)?, args.sponsor.as_deref().map(load).transpose()?);
+    let (key, sponsor, unsigned) = args.prepare(chain, body.clone())?;
     if let Some(file) = &args.draft {
         return draft::create(context, chain, (&key, args.as_account), body, file).await;
     }
-    let sponsor = sponsor.filter(|sponsor| sponsor.public() != key.public());
-    let unsigned = Unsigned::new(&chain.genesis().id(), key.account(), 0, 0, body.clone());
-    let unsigned = Unsigned { fee_payer: sponsor.as_ref().map(KeyFile::account), ..unsigned };
-    if !args.send.skip_simulation {
-        let signers: Vec<_> = [&key].into_iter().chain(&sponsor).map(KeyFile::public).collect();
-        simulate(chain, &unsigned, &signers).await?;
-    }
+    check(chain, body.clone(), args).await?;
     let executed = chain.execute_sponsored(&key, sponsor.as_ref(), body, stage(&args.send)).await?;
     acknowledged(context, chain, (executed.id, &unsigned), &executed.acknowledged, &args.send).await
 }

@@ -44,7 +44,7 @@ impl MerchantOf {
 }
 
 /// Returns the named merchant, or else the key's own account.
-async fn merchant_of(
+pub(crate) async fn merchant_of(
     chain: &ChainClient,
     named: Option<&MerchantOf>,
     key: Option<&KeyFile>,

@@ -6,7 +6,7 @@ use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 use wmall_chain_api::GenesisFiles;
 use wmall_chain_runtime::members::Member;
-use wmall_chain_runtime::settlement::{Act, Deposit, Statement};
+use wmall_chain_runtime::settlement::{Act, Deposit, Line, Statement};
 use wmall_client::{ChainClient, StatementProof};
 use wmall_ledger::{decode, encode};
 
@@ -229,12 +229,18 @@ pub(crate) async fn run(context: &Context, command: SettlementCommand) -> Result
             return export(context, chain, &merchant, period, &out).await;
         }
         SettlementCommand::Show { merchant, period } => {
-            let (member, Deposit { open, .. }) = joined(chain, &merchant).await?;
+            let (member, Deposit { mut open, .. }) = joined(chain, &merchant).await?;
             let shown = match period.filter(|period| *period != open.number) {
                 Some(period) => {
                     Shown::from(&chain.statement_proof(&member, period).await?.verify(chain.genesis())?.0)
                 }
-                None => Shown::from(&open),
+                None => {
+                    // Only the merchant may see its shop's lines before the period closes.
+                    let sales =
+                        chain.query_as::<Vec<Line>>("settlement", json!({ "sales": member.account })).await;
+                    open.lines.extend(sales.unwrap_or_default());
+                    Shown::from(&open)
+                }
             };
             return context.format.print(&shown, Shown::describe);
         }

@@ -8,7 +8,7 @@ use serde::Serialize;
 use wmall_chain_api::Hex;
 use wmall_chain_runtime::settlement::{LineKind, Period, Statement};
 use wmall_ledger::AccountId;
-use wmall_till::inert;
+use wmall_till::{inert, spreadsheet};
 
 use super::merchant::{fields, name_of, point};
 use crate::output::{printable, table, time};
@@ -152,9 +152,7 @@ impl Shown {
     }
 
     pub(crate) fn csv(&self) -> std::io::Result<Vec<u8>> {
-        let mut out = csv::WriterBuilder::new()
-            .terminator(csv::Terminator::CRLF)
-            .from_writer("\u{feff}".as_bytes().to_vec());
+        let mut out = spreadsheet();
         out.write_record(["merchant", "name", "period", "from", "until", "item", "count", "amount", "text"])?;
         let start = [
             self.merchant.address(),

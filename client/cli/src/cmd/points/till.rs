@@ -8,7 +8,7 @@ use clap::{Args, Subcommand, ValueEnum};
 use schemars::JsonSchema;
 use serde::Serialize;
 use wmall_chain_runtime::error_code;
-use wmall_client::{RecordError, Recording};
+use wmall_client::{MallError, RecordError, Recording};
 use wmall_runtime::tls::TlsFiles;
 use wmall_till::{Columns, Connector, ConnectorOptions, DecimalMark, Export, Per, Till, TillError, Totals};
 
@@ -49,13 +49,19 @@ impl TillArgs {
 }
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
-enum Mark {
+pub(crate) enum Mark {
     /// As in 1,234.50.
     #[value(alias = ".")]
     Point,
     /// As in 1.234,50.
     #[value(alias = ",")]
     Comma,
+}
+
+impl From<Mark> for DecimalMark {
+    fn from(mark: Mark) -> Self {
+        if matches!(mark, Mark::Point) { Self::Point } else { Self::Comma }
+    }
 }
 
 #[derive(Debug, Args)]
@@ -140,7 +146,7 @@ impl Imported {
     }
 }
 
-fn failure(file: &Path, error: TillError) -> Failure {
+pub(crate) fn failure(file: &Path, error: TillError) -> Failure {
     let why = format!("{}, {error}", file.display());
     match error {
         TillError::Invalid { hint, .. } => {
@@ -153,19 +159,27 @@ fn failure(file: &Path, error: TillError) -> Failure {
             let code = if let RecordError::Rejected { code, .. } = source { code } else { 0 };
             Failure::check(error_code(code), why).hint(format!("remove the cause, then {AGAIN}"))
         }
+        TillError::Listing { source: MallError::Send(failed), .. } => Failure::from(failed.error).hint(AGAIN),
+        TillError::Listing { source, .. } => {
+            let code = if let MallError::Rejected { code, .. } = source { code } else { 0 };
+            Failure::check(error_code(code), why).hint(format!("remove the cause, then {AGAIN}"))
+        }
+        TillError::Store { source, .. } => Failure::from(source),
         TillError::Io(error) => Failure::local(format!("cannot import {}", file.display()), &error),
     }
 }
 
+/// Opens a file to import, or stdin for `-`.
+pub(crate) fn open(file: &Path) -> Result<Box<dyn Read>, Failure> {
+    Ok(match file == Path::new("-") {
+        true => Box::new(std::io::stdin()),
+        false => Box::new(std::fs::File::open(file).map_err(|error| failure(file, error.into()))?),
+    })
+}
+
 pub(crate) async fn import(context: &Context, args: ImportArgs) -> Result<(), Failure> {
     let failed = |error| failure(&args.file, error);
-    let mark = args
-        .decimal
-        .map(|mark| if matches!(mark, Mark::Point) { DecimalMark::Point } else { DecimalMark::Comma });
-    let input: Box<dyn Read> = match args.file == Path::new("-") {
-        true => Box::new(std::io::stdin()),
-        false => Box::new(std::fs::File::open(&args.file).map_err(|error| failed(error.into()))?),
-    };
+    let (input, mark) = (open(&args.file)?, args.decimal.map(Into::into));
     let mut export =
         Export::read(input, &args.columns.unwrap_or_default(), mark, args.till.per).map_err(failed)?;
     let (totals, mut sent) = (export.totals, None);

@@ -6,4 +6,4 @@ pub(crate) mod market;
 mod measurements;
 pub(crate) mod proposals;
 pub(crate) mod storage;
-mod units;
+pub(crate) mod units;

@@ -18,7 +18,7 @@ const WHOLE: i128 = ONE_WMALL as i128;
 const DAILY_LIMIT: i128 = 4 * WHOLE;
 const KINDS: u8 = 14;
 /// The hash of the first history's last block. A release that changes it cannot replay existing chains.
-const GOLDEN: &str = "2d85395f7e92f8fafbba78a99e9d6b0980e0912d94b6121c4a1bb77b9bcca50a";
+const GOLDEN: &str = "5c63335df33e7fcfcd13688b9a981909f730ddbede139cc42555b88e8ee3f458";
 
 #[derive(Clone, Copy)]
 struct Order {

@@ -1,0 +1,269 @@
+//! The mall's actions, events and scheduled actions.
+
+use bincode::{Decode, Encode};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use wmall_ledger::json::{Decimal, MaybeDecimal};
+use wmall_ledger::{AccountId, Body, Context, Receipt, decode, encode};
+
+use super::order::OrderState;
+use super::state::{Details, FileHash, Terms};
+use crate::point::{MALL_MODULE, POINT_DECIMALS, shown};
+
+pub(super) const NAME: &str = "mall";
+
+/// A variant as its merchant lists it.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
+#[schemars(rename = "ListedVariant")]
+pub struct Variant {
+    /// The merchant's id for the variant, unique in the shop.
+    pub sku: String,
+    /// What sets it apart, such as its size. It may be empty.
+    pub name: String,
+    /// The price of one unit, in units of POINT. Null leaves the price of a listed variant unchanged.
+    #[serde(with = "MaybeDecimal")]
+    pub price: Option<u64>,
+    /// The most units that one buyer can order and keep.
+    pub limit: Option<u32>,
+    /// The units on hand, including reserved ones. Null leaves the stock unchanged.
+    pub stock: Option<u32>,
+}
+
+/// A new or changed product. Its variants that are not named here stay listed.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
+pub struct Listing {
+    /// The product.
+    pub details: Details,
+    /// Its new or changed variants.
+    pub variants: Vec<Variant>,
+}
+
+/// A change of a variant's stock.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum StockChange {
+    /// Adds units.
+    Add(u32),
+    /// Writes off available units.
+    Remove(u32),
+    /// Sets the units on hand, including reserved ones.
+    Set(u32),
+}
+
+/// Units of one variant. A list may repeat a SKU.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "MallUnits")]
+pub struct Units {
+    /// The variant.
+    pub sku: String,
+    /// How many.
+    pub quantity: u32,
+}
+
+/// A sale of points that funds an order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
+#[schemars(rename = "MallConversion")]
+pub struct Conversion {
+    /// The merchant whose points are sold.
+    pub merchant: AccountId,
+    /// The units of points.
+    #[serde(with = "Decimal")]
+    pub units: u64,
+    /// The least units of POINT to receive.
+    #[serde(with = "Decimal")]
+    pub limit: u64,
+}
+
+/// A new order.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
+#[schemars(rename = "MallPurchase")]
+pub struct Purchase {
+    /// The shop's merchant.
+    pub merchant: AccountId,
+    /// What to buy.
+    pub lines: Vec<Units>,
+    /// The most units of POINT to pay.
+    #[serde(with = "Decimal")]
+    pub max_total: u64,
+    /// The shortest return period to accept.
+    pub min_return_days: u16,
+    /// The points to sell first. What the order does not need stays with the buyer in POINT.
+    pub convert: Vec<Conversion>,
+    /// The digest of the sealed address.
+    pub address: Option<FileHash>,
+    /// The account that earns the shop's commission.
+    pub referrer: Option<AccountId>,
+    /// The buyer's id for the order, which is optional. A retry must have the same merchant and lines.
+    pub reference: String,
+}
+
+/// What a party does to an order. Texts have at most 256 bytes.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(rename = "MallStep")]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "the variants' descriptions cover their fields")]
+pub enum Step {
+    /// The merchant agrees to ship.
+    Accept,
+    /// The merchant declines an order that it has not shipped.
+    Reject { reason: String },
+    /// The buyer withdraws an order that is not accepted yet.
+    Cancel,
+    /// The merchant has shipped.
+    Ship { tracking: String },
+    /// The buyer has the goods.
+    Receive,
+    /// The buyer sends units back. Without lines, these are all that can still be returned.
+    Return { lines: Vec<Units>, reason: String },
+    /// The merchant refunds the return. With `restock`, its units become available again.
+    Refund { restock: bool },
+    /// The buyer disputes a delivery, or the merchant a return.
+    Dispute { reason: String },
+    /// An arbiter refunds units of POINT from the escrow, takes a penalty from the stake, and closes the order.
+    Rule {
+        #[serde(with = "Decimal")]
+        refund: u64,
+        #[serde(with = "Decimal")]
+        penalty: u64,
+        reason: String,
+    },
+    /// The buyer releases the payment, and gives up any return or dispute.
+    Close,
+    /// The buyer gives 1 to 5 stars to the product of a SKU in a closed order.
+    Rate { sku: String, stars: u8 },
+}
+
+/// What is auctioned.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(rename = "AdTarget")]
+pub enum Target {
+    /// The banner slots of the storefront.
+    Banner,
+    /// The first places in the results for one word.
+    Keyword(String),
+}
+
+impl std::fmt::Display for Target {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Banner => f.write_str("a banner"),
+            Self::Keyword(word) => write!(f, "the keyword {word:?}"),
+        }
+    }
+}
+
+/// An action of the mall module. Amounts are in units of POINT, and references are optional.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(rename = "MallAction")]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "the variants' descriptions cover their fields")]
+pub enum Act {
+    /// A merchant opens its shop or changes its terms, and pays what its stake lacks.
+    Open(Terms),
+    /// A merchant stops taking orders.
+    Close,
+    /// A merchant without open orders closes its shop, and gets the stake back.
+    Unstake,
+    /// Adds or changes products: all of them, or none.
+    List { merchant: AccountId, products: Vec<Listing> },
+    /// Takes variants off sale. Open orders are not affected.
+    Delist { merchant: AccountId, skus: Vec<String> },
+    /// Changes a variant's stock.
+    Stock { merchant: AccountId, sku: String, change: StockChange, reference: String },
+    /// Reserves the stock, and moves the payment into escrow.
+    Place(Box<Purchase>),
+    /// Takes a step for an order.
+    Update { order: u64, step: Step },
+    /// Bids `units` of WMALL to advertise the product with this code in the next period, or raises a bid to that.
+    Bid {
+        merchant: AccountId,
+        target: Target,
+        product: String,
+        #[serde(with = "Decimal")]
+        units: u64,
+    },
+    /// Buys the market report that ends at this time, for at most `limit`.
+    BuyReport {
+        merchant: AccountId,
+        until_ms: u64,
+        #[serde(with = "Decimal")]
+        limit: u64,
+    },
+}
+
+impl Act {
+    /// Encodes the action as a transaction body.
+    pub fn body(&self) -> Body {
+        Body { module: MALL_MODULE, payload: encode(self) }
+    }
+
+    pub(super) fn describe(&self) -> String {
+        match self {
+            Self::Open(_) => "the opening of a shop, or new terms for it".into(),
+            Self::Close => "the closing of a shop".into(),
+            Self::Unstake => "the withdrawal of a shop's stake".into(),
+            Self::List { merchant, products } => {
+                format!("a listing by {merchant}, products: {}", products.len())
+            }
+            Self::Delist { merchant, skus } => format!("a delisting by {merchant}, variants: {}", skus.len()),
+            Self::Stock { merchant, sku, .. } => format!("a change at {merchant} of the stock of {sku:?}"),
+            Self::Place(purchase) => {
+                let max = shown(purchase.max_total, POINT_DECIMALS);
+                format!("an order at {} for at most {max}", purchase.merchant)
+            }
+            Self::Update { order, step } => {
+                let what = match step {
+                    Step::Accept => "the acceptance",
+                    Step::Reject { .. } => "the rejection",
+                    Step::Cancel => "the cancellation",
+                    Step::Ship { .. } => "the shipment",
+                    Step::Receive => "the receipt",
+                    Step::Return { .. } => "a return",
+                    Step::Refund { .. } => "the refund of a return",
+                    Step::Dispute { .. } => "a dispute",
+                    Step::Rule { .. } => "a ruling on the dispute",
+                    Step::Close => "the closing",
+                    Step::Rate { .. } => "a rating",
+                };
+                format!("{what} of order {order}")
+            }
+            Self::Bid { merchant, target, .. } => format!("a bid of {merchant} for {target}"),
+            Self::BuyReport { merchant, .. } => format!("a market report for {merchant}"),
+        }
+    }
+}
+
+/// An event of the mall module.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(rename = "MallEvent")]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "the variants' descriptions cover their fields")]
+pub enum Event {
+    /// An order has entered a state.
+    Order { order: u64, state: OrderState },
+}
+
+impl Event {
+    /// Returns the order that a receipt concerns, with its new state.
+    pub fn order_in(receipt: &Receipt) -> Option<(u64, OrderState)> {
+        let own = receipt.events.iter().rfind(|event| event.module == MALL_MODULE)?;
+        decode(&own.data).ok().map(|Self::Order { order, state }| (order, state))
+    }
+
+    pub(super) fn emit(&self, context: &mut Context<'_, '_>) {
+        context.emit(NAME.into(), encode(self));
+    }
+}
+
+/// A scheduled action.
+#[derive(Encode, Decode)]
+pub(super) enum Due {
+    /// The deadline of an order's state.
+    Order(u64),
+    /// The start or the end of an auction's period. The value is the auction's position.
+    Auction(u128),
+}

@@ -1,0 +1,70 @@
+//! Splits texts into the words that search matches.
+//!
+//! The words are part of the state, so these rules are part of the protocol. They use fixed ranges of characters,
+//! because the standard library's Unicode tables change between compiler versions.
+
+/// The letters from U+00E0 to U+00FF without their accents.
+const LATIN: &str = "aaaaaaæceeeeiiiiðnooooo÷ouuuuyþy";
+
+fn fold(letter: char) -> char {
+    let shifted = |by: u32| char::from_u32(u32::from(letter).saturating_add(by)).unwrap_or(letter);
+    let lower = match letter {
+        'A'..='Z' | 'À'..='Þ' | 'Α'..='Ω' | 'А'..='Я' => shifted(0x20),
+        'Ѐ'..='Џ' => shifted(0x50),
+        _ => letter,
+    };
+    u32::from(lower).checked_sub(0xe0).and_then(|at| LATIN.chars().nth(at as usize)).unwrap_or(lower)
+}
+
+fn is_separator(letter: char) -> bool {
+    letter.is_ascii() && !letter.is_ascii_alphanumeric()
+        || matches!(letter, '\u{80}'..='¿' | '×' | '÷' | '\u{2000}'..='\u{206f}' | '\u{3000}'..='\u{303f}')
+        || matches!(letter, '\u{ff01}'..='\u{ff0f}' | '\u{ff1a}'..='\u{ff20}')
+}
+
+/// Returns the words of a text, in lower case and without accents or a plural `s`. Chinese and Japanese are written
+/// without spaces, so each of their characters is a word.
+pub fn words(text: &str) -> Vec<String> {
+    let mut spaced = String::new();
+    for letter in text.chars() {
+        match letter {
+            '\'' | '’' | '\u{300}'..='\u{36f}' => {}
+            '\u{3040}'..='\u{9fff}' => spaced.extend([' ', letter, ' ']),
+            _ if is_separator(letter) => spaced.push(' '),
+            _ => spaced.push(fold(letter)),
+        }
+    }
+    let is_stem = |stem: &&str| stem.len() > 2 && !stem.ends_with('s');
+    let singular = |word: &str| word.strip_suffix('s').filter(is_stem).unwrap_or(word).into();
+    spaced.split(' ').filter(|word| !word.is_empty()).map(singular).collect()
+}
+
+/// Returns the key in the search index of a word, or of another `kind` of term.
+pub(super) fn term(kind: &str, text: &[u8]) -> u64 {
+    let hash = blake3::derive_key("wmall 2026 search term v1", &[kind.as_bytes(), b":", text].concat());
+    hash.first_chunk().copied().map_or(0, u64::from_be_bytes)
+}
+
+pub(super) fn word_term(word: &str) -> u64 {
+    term("word", word.as_bytes())
+}
+
+pub(super) fn category_term(category: &str) -> u64 {
+    term("category", words(category).join(" ").as_bytes())
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn spelling_does_not_change_the_words() {
+        for (text, expected) in [
+            ("Children's MUGS, 2×250ml (gas, glass)", "children mug 2 250ml gas glass"),
+            ("THÉ—Crème the\u{301}", "the creme the"),
+            ("ЧАЙ Ёлка ΤΣΑΙ", "чай ёлка τσαι"),
+            ("绿茶，tea", "绿 茶 tea"),
+            (" - ", ""),
+        ] {
+            assert_eq!(super::words(text).join(" "), expected);
+        }
+    }
+}

@@ -1,0 +1,86 @@
+//! `wmall ads`: bids for banner slots and search keywords.
+
+use clap::{Args, Subcommand};
+use wmall_chain_runtime::mall::{Act, Auction, Query, Target};
+use wmall_client::ChainClient;
+
+use crate::cmd::chain::transaction::execute;
+use crate::cmd::context::Context;
+use crate::cmd::points::merchant::{Acting, MerchantOf};
+use crate::cmd::wmall::units::{parse_wmall, wmall};
+use crate::exit::Failure;
+use crate::output::{printable, table, time};
+
+#[derive(Debug, Args)]
+#[group(required = true, multiple = false)]
+pub(crate) struct TargetArgs {
+    /// The paid places in the search results for this word.
+    #[arg(long, value_name = "WORD")]
+    keyword: Option<String>,
+    /// The banner slots of the storefront.
+    #[arg(long)]
+    banner: bool,
+}
+
+impl From<TargetArgs> for Target {
+    fn from(args: TargetArgs) -> Self {
+        args.keyword.map_or(Self::Banner, Self::Keyword)
+    }
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum AdsCommand {
+    /// Bid to advertise a product next week, or raise your bid. A bid cannot be lowered or withdrawn.
+    Bid {
+        /// The product's code in your catalogue.
+        product: String,
+        #[command(flatten)]
+        target: TargetArgs,
+        /// The most WMALL to pay. A winner pays the next-highest bid.
+        #[arg(long, value_parser = parse_wmall)]
+        amount: u64,
+        #[command(flatten)]
+        acting: Acting,
+    },
+    /// Show the running and the open auction of a keyword or the banners, as one validator reports them.
+    Show(TargetArgs),
+    /// List the auctions in which a merchant has a bid, as one validator reports them.
+    Ls {
+        /// Symbol of the merchant's points, or its address.
+        merchant: MerchantOf,
+    },
+}
+
+fn rows(auction: &Auction) -> impl Iterator<Item = Vec<String>> {
+    auction.bids.iter().enumerate().map(|(place, bid)| {
+        let state = match (auction.is_decided, auction.is_income) {
+            (true, true) => format!("won, paid {}", wmall(bid.price)),
+            (true, false) => format!("won, staked {}", wmall(bid.price)),
+            _ if place < auction.places.into() => "leading".into(),
+            _ => "outbid".into(),
+        };
+        let (target, period) =
+            (printable(&auction.target.to_string()), [auction.from_ms, auction.until_ms].map(time));
+        [&[target][..], &period, &[bid.merchant.address(), bid.product.to_string(), wmall(bid.units), state]]
+            .concat()
+    })
+}
+
+pub(crate) async fn run(context: &Context, chain: &ChainClient, command: AdsCommand) -> Result<(), Failure> {
+    let query = match command {
+        AdsCommand::Bid { product, target, amount, acting } => {
+            let act = Act::Bid {
+                merchant: acting.merchant(chain).await?,
+                target: target.into(),
+                product,
+                units: amount,
+            };
+            return execute(context, chain, act.body(), &acting.execute).await;
+        }
+        AdsCommand::Show(target) => Query::Auctions(target.into()),
+        AdsCommand::Ls { merchant } => Query::Bids(merchant.account(chain).await?),
+    };
+    let (all, columns): (Vec<Auction>, _) =
+        (chain.mall(query).await?, ["target", "from", "until", "merchant", "product", "bid", "state"]);
+    context.format.print(&all, |all| table(&columns, all.iter().flat_map(rows)))
+}

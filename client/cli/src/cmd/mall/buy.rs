@@ -1,0 +1,111 @@
+//! `wmall order place`.
+
+use std::io::Read;
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use wmall_chain_runtime::mall::{Act, Conversion, Purchase, Units};
+use wmall_client::{ChainClient, SealedAddress};
+
+use crate::cmd::chain::account::{Recipient, load};
+use crate::cmd::chain::amount::parse_amount;
+use crate::cmd::chain::transaction::{ExecuteArgs, check, execute};
+use crate::cmd::context::Context;
+use crate::cmd::points::merchant::{MerchantOf, parse_point};
+use crate::exit::Failure;
+
+/// More than this is certainly not an address.
+const MAX_ADDRESS_FILE: u64 = 8 << 10;
+
+#[derive(Debug, Args)]
+pub(crate) struct PlaceArgs {
+    /// The shop: the symbol of the merchant's points, or its address.
+    shop: MerchantOf,
+    /// What to buy. The quantity is 1 unless given.
+    #[arg(required = true, value_name = "SKU[=QUANTITY]", value_parser = parse_units)]
+    lines: Vec<Units>,
+    /// The most POINT to pay. [default: the total at the current prices]
+    #[arg(long, value_name = "AMOUNT", value_parser = parse_point)]
+    max_total: Option<u64>,
+    /// Sell these points for POINT in the same transaction, such as TEA=500. Repeatable.
+    #[arg(long, value_name = "SYMBOL=POINTS")]
+    convert: Vec<String>,
+    /// Text file with the delivery address, or `-` for stdin. It is encrypted to the shop, and kept in the store.
+    #[arg(long, value_name = "FILE")]
+    address: Option<PathBuf>,
+    /// Address of the account that recommended the shop, and earns its commission.
+    #[arg(long, value_name = "ACCOUNT")]
+    referrer: Option<Recipient>,
+    /// Your own id for the order. It counts once, so running the command again is safe.
+    #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+    reference: String,
+    #[command(flatten)]
+    execute: ExecuteArgs,
+}
+
+pub(super) fn parse_units(text: &str) -> Result<Units, String> {
+    let (sku, quantity) = text.rsplit_once('=').unwrap_or((text, "1"));
+    let quantity = quantity.trim().parse().ok().filter(|quantity| *quantity > 0);
+    Ok(Units {
+        sku: sku.trim().into(),
+        quantity: quantity.ok_or("write a SKU, or a SKU and a whole number such as MUG=2")?,
+    })
+}
+
+fn read_address(file: &Path) -> Result<String, Failure> {
+    let mut text = String::new();
+    let read = match file == Path::new("-") {
+        true => std::io::stdin().take(MAX_ADDRESS_FILE).read_to_string(&mut text).map(|_| text),
+        false => wmall_runtime::text::read(file),
+    };
+    let hint = "--address takes a text file, so that the address stays out of the shell's history";
+    read.map_err(|error| Failure::local(format!("cannot read {}", file.display()), &error).hint(hint))
+}
+
+async fn conversion(chain: &ChainClient, text: &str) -> Result<Conversion, Failure> {
+    let (symbol, points) = text
+        .split_once('=')
+        .ok_or_else(|| Failure::usage("write --convert SYMBOL=POINTS, such as TEA=500"))?;
+    let program = symbol.parse::<MerchantOf>().map_err(Failure::usage)?.program(chain).await?;
+    let (merchant, units) = (program.merchant, parse_amount(points, program.decimals)?);
+    Ok(Conversion { merchant, units, limit: chain.quote(Some(merchant), None, units).await? })
+}
+
+pub(super) async fn place(context: &Context, chain: &ChainClient, args: PlaceArgs) -> Result<(), Failure> {
+    let (buyer, shop) =
+        (load(&args.execute.sign.key)?.account(), chain.shop(&args.shop.account(chain).await?).await?);
+    let (buyer, reference) = (args.execute.shared_account().unwrap_or(buyer), args.reference);
+    if !reference.is_empty() && chain.reference(&buyer, &reference).await?.is_some() {
+        // The goods may be off sale by now. The ledger compares only them, and reports the first result.
+        let (merchant, lines, convert) = (shop.merchant, args.lines, Vec::new());
+        let retry = Purchase {
+            merchant,
+            lines,
+            max_total: 0,
+            min_return_days: 0,
+            convert,
+            address: None,
+            referrer: None,
+            reference,
+        };
+        return execute(context, chain, Act::Place(retry.into()).body(), &args.execute).await;
+    }
+    let mut purchase = Purchase { reference, ..chain.draft_purchase(shop.merchant, args.lines).await? };
+    purchase.max_total = args.max_total.unwrap_or(purchase.max_total);
+    for text in &args.convert {
+        purchase.convert.push(conversion(chain, text).await?);
+    }
+    if let Some(referrer) = args.referrer {
+        purchase.referrer = Some(referrer.checked(chain).await?);
+    }
+    if let Some(file) = &args.address {
+        let sealed = SealedAddress::new(&shop, buyer, &read_address(file)?)?;
+        purchase.address = Some(sealed.delivery().digest);
+        // An order that would fail must not leave an address behind.
+        check(chain, Act::Place(purchase.clone().into()).body(), &args.execute).await?;
+        context.connect().await?.put_address(&sealed).await?;
+    } else if !shop.terms.address_bucket.is_empty() {
+        context.confirm("warning: the shop delivers, but this order has no --address");
+    }
+    execute(context, chain, Act::Place(purchase.into()).body(), &args.execute).await
+}

@@ -1,0 +1,227 @@
+//! Imports, lists and searches products.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use schemars::JsonSchema;
+use serde::Serialize;
+use wmall_chain_runtime::mall::{FileHash, Offer, OfferedVariant, Query, Ratings, Results, SHOPS, Search};
+use wmall_client::ChainClient;
+use wmall_proto::{BucketName, FileId};
+use wmall_runtime::clock::now_ms;
+use wmall_till::{Catalogue, CatalogueColumns, CatalogueTotals, Updated};
+
+use crate::cmd::chain::account::load;
+use crate::cmd::context::Context;
+use crate::cmd::points::merchant::{MerchantOf, fields, merchant_of, point};
+use crate::cmd::points::till::{Mark, failure, open};
+use crate::exit::Failure;
+use crate::output::{printable, table};
+
+/// Maximum number of requests of one search.
+const MAX_PAGES: usize = 100;
+
+#[derive(Debug, Args)]
+pub(crate) struct ImportArgs {
+    /// CSV file, or `-` for stdin.
+    file: PathBuf,
+    /// Other names of the columns, such as sku=stock_code,name=title.
+    #[arg(long, value_name = "ROLE=HEADER,...")]
+    columns: Option<CatalogueColumns>,
+    /// Decimal mark of the numbers. [default: detected]
+    #[arg(long, value_name = "MARK")]
+    decimal: Option<Mark>,
+    /// Bucket to store descriptions and images in. Buyers must not be able to write to it.
+    #[arg(long)]
+    bucket: Option<BucketName>,
+    /// Check the file and show its totals, without contacting the chain.
+    #[arg(long)]
+    dry_run: bool,
+    /// Key file of the merchant, or of its finance staff.
+    #[arg(long, value_name = "FILE", env = "WMALL_KEY", required_unless_present = "dry_run")]
+    key: Option<PathBuf>,
+    /// Symbol of the merchant's points, or its address. [default: the account of --key]
+    #[arg(long, env = "WMALL_MERCHANT")]
+    merchant: Option<MerchantOf>,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct SearchArgs {
+    /// Words that a product must have in its name, code, category or attributes.
+    words: Vec<String>,
+    /// Only products of this category.
+    #[arg(long)]
+    category: Option<String>,
+    /// Only products of this shop: the symbol of the merchant's points, or its address.
+    #[arg(long)]
+    shop: Option<MerchantOf>,
+    /// Maximum number of products.
+    #[arg(long, value_name = "N", default_value_t = 24, value_parser = clap::value_parser!(u16).range(1..=1000))]
+    limit: u16,
+}
+
+/// The result of a catalogue's import.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "ImportedCatalogue")]
+pub(crate) struct Imported {
+    #[serde(flatten)]
+    totals: CatalogueTotals,
+    /// Null for a dry run.
+    products: Option<Updated>,
+}
+
+impl Imported {
+    fn describe(&self) -> String {
+        let CatalogueTotals { variants, duplicates, skipped, stock, stock_value, ignored_columns } =
+            &self.totals;
+        let products =
+            self.products.map_or("dry run: nothing was sent".into(), |Updated { changed, unchanged }| {
+                format!("{changed} added or changed, {unchanged} unchanged")
+            });
+        let ignored = (!ignored_columns.is_empty())
+            .then(|| ("ignored", format!("the columns {}", ignored_columns.join(", "))));
+        let all = [
+            Some(("variants", format!("{variants}, and {duplicates} repeated rows"))),
+            (*stock > 0).then(|| ("stock", format!("{stock} units, worth {} POINT", point(*stock_value)))),
+            Some(("products", products)),
+            ignored,
+            (!skipped.is_empty()).then(|| ("skipped", "the rows with a spreadsheet's totals".into())),
+        ];
+        fields(all.into_iter().flatten())
+    }
+}
+
+pub(super) async fn import(context: &Context, args: ImportArgs) -> Result<(), Failure> {
+    let (failed, directory) = (|error| failure(&args.file, error), args.file.parent().map(Path::to_path_buf));
+    let read = Catalogue::read(
+        open(&args.file)?,
+        &args.columns.unwrap_or_default(),
+        args.decimal.map(Into::into),
+        directory,
+    );
+    let (catalogue, mut products) = (read.map_err(failed)?, None);
+    if let Some(key) = args.key.filter(|_| !args.dry_run) {
+        let (key, chain) = (load(&key)?, context.chain()?);
+        let merchant = merchant_of(&chain, args.merchant.as_ref(), Some(&key)).await?;
+        if chain.table_entry(&SHOPS, &merchant).await?.is_none() {
+            let hint = "the merchant runs `wmall mall open`, and its staff add --merchant";
+            return Err(Failure::check("not_found", format!("{} has no shop", merchant.address())).hint(hint));
+        }
+        let store = match args.bucket.filter(|_| catalogue.needs_store) {
+            Some(bucket) => Some((context.connect().await?, bucket)),
+            None => None,
+        };
+        let current = chain.catalogue(merchant).await?;
+        products =
+            Some(catalogue.send((&chain, store.as_ref()), (&key, merchant), &current).await.map_err(failed)?);
+    }
+    context.format.print(&Imported { totals: catalogue.totals, products }, Imported::describe)
+}
+
+pub(super) fn stars(Ratings { count, stars }: Ratings) -> String {
+    if count == 0 { "none".into() } else { format!("{:.1} ({count})", stars as f64 / count as f64) }
+}
+
+fn limit(variant: &OfferedVariant) -> String {
+    variant.limit.map(|limit| limit.to_string()).unwrap_or_default()
+}
+
+pub(super) async fn list(
+    context: &Context,
+    chain: &ChainClient,
+    merchant: &MerchantOf,
+) -> Result<(), Failure> {
+    let all = chain.catalogue(merchant.account(chain).await?).await?;
+    context.format.print(&all, |all| {
+        let rows = all.iter().flat_map(|Offer { product, variants, .. }| {
+            variants.iter().map(|variant| {
+                let (details, stock) = (&product.details, variant.stock.unwrap_or_default());
+                let texts =
+                    [&variant.sku, &details.code, &details.name, &variant.name].map(|text| printable(text));
+                let counts = [stock.available, stock.reserved, stock.sold].map(|units| units.to_string());
+                [&[product.id.to_string()][..], &texts, &[point(variant.price), limit(variant)], &counts]
+                    .concat()
+            })
+        });
+        table(
+            &["id", "sku", "product", "name", "variant", "price", "limit", "available", "reserved", "sold"],
+            rows,
+        )
+    })
+}
+
+pub(super) async fn search(context: &Context, chain: &ChainClient, args: SearchArgs) -> Result<(), Failure> {
+    let merchant = match &args.shop {
+        Some(shop) => Some(shop.account(chain).await?),
+        None => None,
+    };
+    let mut search =
+        Search { text: args.words.join(" "), category: args.category, merchant, from: None, at_ms: now_ms() };
+    let mut all = Vec::new();
+    for _ in 0..MAX_PAGES {
+        let Results { offers, next } = chain.mall(Query::Search(search.clone())).await?;
+        all.extend(offers);
+        search.from = next;
+        if next.is_none() || all.len() >= args.limit.into() {
+            break;
+        }
+    }
+    if all.len() > args.limit.into() || search.from.is_some() {
+        context.confirm("more products may match; add words, or raise --limit");
+    }
+    all.truncate(args.limit.into());
+    let row = |Offer { product, variants, bid, .. }: &Offer| {
+        let price = variants.iter().map(|variant| variant.price).min().unwrap_or(0);
+        let [name, category] = [&product.details.name, &product.details.category].map(|text| printable(text));
+        vec![
+            product.id.to_string(),
+            name,
+            category,
+            point(price),
+            stars(product.ratings),
+            bid.map_or("", |_| "paid").into(),
+        ]
+    };
+    context
+        .format
+        .print(&all, |all| table(&["id", "name", "category", "from", "rating", "place"], all.iter().map(row)))
+}
+
+pub(super) async fn product(context: &Context, chain: &ChainClient, id: u32) -> Result<(), Failure> {
+    let offer: Option<Offer> = chain.mall(Query::Product { id, at_ms: now_ms() }).await?;
+    let offer = offer.ok_or_else(|| {
+        Failure::check("not_found", format!("there is no product {id}"))
+            .hint("`wmall mall search` prints the ids")
+    })?;
+    let shop = chain.member(&offer.product.merchant).await?;
+    context.format.print(&offer, |Offer { product, variants, is_for_sale, .. }| {
+        let (details, cid) = (&product.details, |hash: &FileHash| FileId(hash.0).to_string());
+        let mut all = vec![
+            ("name", format!("{}{}", details.name, if *is_for_sale { "" } else { " (not for sale)" })),
+            ("shop", format!("{}, {}", shop.name, shop.account.address())),
+            ("code", details.code.clone()),
+            ("category", details.category.clone()),
+            ("rating", stars(product.ratings)),
+            ("returns", format!("within {} days", details.return_days)),
+        ];
+        all.extend(
+            details.attributes.iter().map(|one| ("attribute", format!("{}: {}", one.name, one.value))),
+        );
+        all.extend(details.description.iter().map(|hash| ("description", cid(hash))));
+        all.extend(details.images.iter().map(|hash| ("image", cid(hash))));
+        let row = |one: &OfferedVariant| {
+            vec![
+                printable(&one.sku),
+                printable(&one.name),
+                point(one.price),
+                one.available.to_string(),
+                limit(one),
+            ]
+        };
+        format!(
+            "{}\n{}",
+            fields(all),
+            table(&["sku", "variant", "price", "available", "limit"], variants.iter().map(row))
+        )
+    })
+}

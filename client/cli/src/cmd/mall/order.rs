@@ -1,0 +1,311 @@
+//! `wmall order`: the steps of an order, its listings, and its delivery address.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+use schemars::JsonSchema;
+use serde::Serialize;
+use wmall_chain_api::AddressSecret;
+use wmall_chain_runtime::mall::{Act, Line, Order, PAGE_SIZE, Query, Step, Units, WholeOrder};
+use wmall_client::ChainClient;
+
+use super::buy::{PlaceArgs, parse_units, place};
+use crate::cmd::chain::account::{AccountOf, id_of, load, parse_account};
+use crate::cmd::chain::transaction::{ExecuteArgs, execute};
+use crate::cmd::context::Context;
+use crate::cmd::points::merchant::{MerchantOf, fields, name_of, parse_point, point};
+use crate::exit::Failure;
+use crate::output::{Listing, printable, table, time};
+
+#[derive(Debug, Args)]
+pub(crate) struct StepArgs {
+    /// Number of the order.
+    order: u64,
+    #[command(flatten)]
+    execute: ExecuteArgs,
+}
+
+#[derive(Debug, Args)]
+#[group(required = true, multiple = false)]
+pub(crate) struct Whose {
+    /// The orders of this buyer: its address, id or key file.
+    #[arg(long, value_name = "ACCOUNT", value_parser = parse_account)]
+    buyer: Option<AccountOf>,
+    /// The orders of this shop: the symbol of the merchant's points, or its address.
+    #[arg(long)]
+    shop: Option<MerchantOf>,
+    /// The orders that wait for an arbiter, oldest first.
+    #[arg(long)]
+    disputed: bool,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum OrderCommand {
+    /// Place an order. Its stock is reserved, and its payment is held until it closes.
+    Place(PlaceArgs),
+    /// Show an order with its lines and history, proven.
+    Show {
+        /// Number of the order.
+        order: u64,
+    },
+    /// List orders, newest first, as one validator reports them.
+    Ls {
+        #[command(flatten)]
+        whose: Whose,
+        /// Only the shop's orders that are not finished.
+        #[arg(long, conflicts_with_all = ["buyer", "disputed"])]
+        open: bool,
+        /// Maximum number of orders.
+        #[arg(long, value_name = "N", default_value_t = 100)]
+        limit: usize,
+    },
+    /// As the merchant, agree to ship an order.
+    Accept(StepArgs),
+    /// As the merchant, decline an order that is not shipped. The buyer is refunded.
+    Reject {
+        #[command(flatten)]
+        args: StepArgs,
+        /// Why. It stays on the ledger.
+        #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+        reason: String,
+    },
+    /// As the buyer, withdraw an order that is not accepted yet.
+    Cancel(StepArgs),
+    /// As the merchant, record that an accepted order is shipped.
+    Ship {
+        #[command(flatten)]
+        args: StepArgs,
+        /// The carrier's tracking number. It stays on the ledger.
+        #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+        tracking: String,
+    },
+    /// As the buyer, confirm that the goods have arrived. This starts the return period.
+    Receive(StepArgs),
+    /// As the buyer, announce a return.
+    Return {
+        #[command(flatten)]
+        args: StepArgs,
+        /// What goes back. [default: all that can still be returned]
+        #[arg(value_name = "SKU[=QUANTITY]", value_parser = parse_units)]
+        lines: Vec<Units>,
+        /// Why. It stays on the ledger.
+        #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+        reason: String,
+    },
+    /// As the merchant, refund a return, and put its units back in stock.
+    Refund {
+        #[command(flatten)]
+        args: StepArgs,
+        /// Leave the stock unchanged, because the goods cannot be sold again.
+        #[arg(long)]
+        no_restock: bool,
+    },
+    /// Call an arbiter: as the buyer about a delivery, or as the merchant about a return.
+    Dispute {
+        #[command(flatten)]
+        args: StepArgs,
+        /// What is wrong. It stays on the ledger.
+        #[arg(long, value_name = "TEXT")]
+        reason: String,
+    },
+    /// As an arbiter, decide a dispute, which closes the order.
+    Rule {
+        #[command(flatten)]
+        args: StepArgs,
+        /// POINT that the buyer gets back, including that of any disputed return. The merchant gets the rest.
+        #[arg(long, value_name = "AMOUNT", value_parser = parse_point)]
+        refund: u64,
+        /// POINT that the shop loses of its stake.
+        #[arg(long, value_name = "AMOUNT", value_parser = parse_point, default_value = "0")]
+        penalty: u64,
+        /// The explanation. It stays on the ledger.
+        #[arg(long, value_name = "TEXT")]
+        reason: String,
+    },
+    /// As the buyer, release the payment now. This gives up the right to return or dispute.
+    Close(StepArgs),
+    /// As the buyer, rate a product of a closed order.
+    Rate {
+        #[command(flatten)]
+        args: StepArgs,
+        /// A SKU of the order.
+        sku: String,
+        /// From 1 to 5.
+        #[arg(long, value_parser = clap::value_parser!(u8).range(1..=5))]
+        stars: u8,
+    },
+    /// As the merchant, decrypt an order's delivery address.
+    Address {
+        /// Number of the order.
+        order: u64,
+        /// Key file of the merchant.
+        #[arg(long, value_name = "FILE", env = "WMALL_KEY", required_unless_present = "address_secret")]
+        key: Option<PathBuf>,
+        /// File from `wmall mall secret`, for staff without the merchant's key.
+        #[arg(long, value_name = "FILE", env = "WMALL_ADDRESS_SECRET")]
+        address_secret: Option<PathBuf>,
+    },
+    /// Delete the delivery address of an order that is shipped or finished.
+    Forget {
+        /// Number of the order.
+        order: u64,
+    },
+}
+
+/// The delivery address of an order.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "DeliveryAddress")]
+pub(crate) struct Address {
+    address: String,
+}
+
+fn describe(WholeOrder { order, lines }: &WholeOrder) -> String {
+    let mut all = vec![
+        ("order", format!("{}, {}", order.id, name_of(order.state))),
+        ("buyer", order.buyer.address()),
+        ("merchant", order.merchant.address()),
+        ("total", format!("{} POINT, of which {} are refunded", point(order.total), point(order.refunded))),
+    ];
+    all.extend(
+        order
+            .deadline_ms
+            .map(|at_ms| ("deadline", format!("{}; then {}", time(at_ms), order.default_outcome()))),
+    );
+    all.extend(order.referrer.map(|referrer| ("referrer", referrer.address())));
+    all.extend(order.payout.map(|paid| {
+        let [proceeds, fee, commission] = [paid.proceeds, paid.fee, paid.commission].map(point);
+        ("paid", format!("{proceeds} to the merchant, {fee} as the fee, {commission} as commission"))
+    }));
+    let line = |line: &Line| {
+        let counts = [line.quantity, line.returning, line.returned].map(|units| units.to_string());
+        let return_by =
+            order.return_by_ms(line).map_or_else(|| format!("{} days after receipt", line.return_days), time);
+        [
+            &[printable(&line.sku), point(line.price)][..],
+            &counts,
+            &[return_by, line.stars.map(|stars| stars.to_string()).unwrap_or_default()],
+        ]
+        .concat()
+    };
+    let history = order
+        .history
+        .iter()
+        .map(|change| vec![time(change.at_ms), name_of(change.state), printable(&change.note)]);
+    let lines = table(
+        &["sku", "price", "quantity", "returning", "returned", "return by", "stars"],
+        lines.iter().map(line),
+    );
+    format!("{}\n{lines}\n\n{}", fields(all), table(&["time", "state", "note"], history))
+}
+
+async fn list(
+    context: &Context,
+    chain: &ChainClient,
+    whose: Whose,
+    only_open: bool,
+    mut limit: usize,
+) -> Result<(), Failure> {
+    let mut query = match (whose.buyer, whose.shop) {
+        (Some(buyer), _) => Query::Purchases { buyer: id_of(buyer)?, before: None },
+        (_, Some(shop)) => Query::Orders { merchant: shop.account(chain).await?, only_open, before: None },
+        _ => Query::Disputes { from: 0 },
+    };
+    let mut listing =
+        Listing::new(context.format, &["order", "placed", "state", "total", "refunded", "deadline"]);
+    while limit > 0 {
+        let mut page: Vec<Order> = chain.mall(query.clone()).await?;
+        page.truncate(limit);
+        listing.page(&page, |order| {
+            let [placed, deadline] = [order.history.first().map(|first| first.at_ms), order.deadline_ms]
+                .map(|at| at.map(time).unwrap_or_default());
+            vec![
+                order.id.to_string(),
+                placed,
+                name_of(order.state),
+                point(order.total),
+                point(order.refunded),
+                deadline,
+            ]
+        })?;
+        let Some(last) = page.get(PAGE_SIZE - 1) else { break };
+        (limit, query) = (limit - page.len(), query.after(last.id));
+    }
+    listing.end()
+}
+
+async fn address(
+    context: &Context,
+    chain: &ChainClient,
+    id: u64,
+    secret: &AddressSecret,
+) -> Result<(), Failure> {
+    let order = chain.mall_order(id).await?.order;
+    let address = context.connect().await?.address(&order, secret).await?.ok_or_else(|| {
+        let why = if order.delivery.is_some() {
+            "is not in the store; it may have been deleted"
+        } else {
+            "was not given"
+        };
+        Failure::check("not_found", format!("the address of order {id} {why}"))
+            .hint("if the order is not shipped yet, reject it")
+    })?;
+    context
+        .format
+        .print(&Address { address }, |found| Vec::from_iter(found.address.lines().map(printable)).join("\n"))
+}
+
+async fn forget(context: &Context, chain: &ChainClient, id: u64) -> Result<(), Failure> {
+    let order = chain.mall_order(id).await?.order;
+    if order.awaits_shipping() {
+        return Err(Failure::refused(format!(
+            "order {id} is not shipped, so the merchant still needs its address"
+        ))
+        .hint("ship, reject or cancel the order first"));
+    }
+    let was_stored = match &order.delivery {
+        Some(delivery) => context.connect().await?.delete_address(&order.buyer, delivery).await?,
+        None => false,
+    };
+    context.confirm(format!(
+        "the address of order {id} {}",
+        if was_stored { "is deleted" } else { "is not stored" }
+    ));
+    Ok(())
+}
+
+pub(crate) async fn run(
+    context: &Context,
+    chain: &ChainClient,
+    command: OrderCommand,
+) -> Result<(), Failure> {
+    let (args, step) = match command {
+        OrderCommand::Place(args) => return place(context, chain, args).await,
+        OrderCommand::Show { order } => {
+            return context.format.print(&chain.mall_order(order).await?, describe);
+        }
+        OrderCommand::Ls { whose, open, limit } => return list(context, chain, whose, open, limit).await,
+        OrderCommand::Address { order, key, address_secret } => {
+            let secret = match address_secret {
+                Some(file) => AddressSecret::load(&file)
+                    .map_err(|error| Failure::local("cannot load the address secret", &error))?,
+                None => AddressSecret::of(&load(&key.unwrap_or_default())?),
+            };
+            return address(context, chain, order, &secret).await;
+        }
+        OrderCommand::Forget { order } => return forget(context, chain, order).await,
+        OrderCommand::Accept(args) => (args, Step::Accept),
+        OrderCommand::Reject { args, reason } => (args, Step::Reject { reason }),
+        OrderCommand::Cancel(args) => (args, Step::Cancel),
+        OrderCommand::Ship { args, tracking } => (args, Step::Ship { tracking }),
+        OrderCommand::Receive(args) => (args, Step::Receive),
+        OrderCommand::Return { args, lines, reason } => (args, Step::Return { lines, reason }),
+        OrderCommand::Refund { args, no_restock } => (args, Step::Refund { restock: !no_restock }),
+        OrderCommand::Dispute { args, reason } => (args, Step::Dispute { reason }),
+        OrderCommand::Rule { args, refund, penalty, reason } => {
+            (args, Step::Rule { refund, penalty, reason })
+        }
+        OrderCommand::Close(args) => (args, Step::Close),
+        OrderCommand::Rate { args, sku, stars } => (args, Step::Rate { sku, stars }),
+    };
+    execute(context, chain, Act::Update { order: args.order, step }.body(), &args.execute).await
+}

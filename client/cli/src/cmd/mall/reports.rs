@@ -1,0 +1,155 @@
+//! A shop's own sales, and the market reports.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+use wmall_chain_runtime::mall::{Act, Group, Query, Report};
+use wmall_client::ChainClient;
+use wmall_ledger::AccountId;
+use wmall_runtime::clock::now_ms;
+use wmall_till::{Day, Grouping, SalesReport, SalesRow};
+
+use crate::cmd::chain::transaction::execute;
+use crate::cmd::context::Context;
+use crate::cmd::files::replace;
+use crate::cmd::points::merchant::{Acting, MerchantOf, fields, point};
+use crate::exit::Failure;
+use crate::output::{printable, table, time};
+
+#[derive(Debug, Args)]
+pub(crate) struct SalesArgs {
+    /// Symbol of the merchant's points, or its address.
+    merchant: MerchantOf,
+    /// First day in UTC, such as 2026-01-31. [default: 29 days before the last]
+    #[arg(long, value_name = "DAY")]
+    from: Option<Day>,
+    /// Last day in UTC. [default: today]
+    #[arg(long, value_name = "DAY")]
+    to: Option<Day>,
+    /// What each row stands for: `day`, `product` or `both`.
+    #[arg(long, value_name = "ROWS", default_value = "both")]
+    by: Grouping,
+    /// Also save the rows in this CSV file, replacing it.
+    #[arg(short = 'O', long, value_name = "FILE")]
+    out: Option<PathBuf>,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum ReportCommand {
+    /// List the reports that are for sale, and whether a merchant has bought them.
+    Ls {
+        /// Symbol of the merchant's points, or its address.
+        merchant: MerchantOf,
+    },
+    /// Buy a report for POINT. Buying it again costs nothing.
+    Buy {
+        /// The report's id. [default: the newest]
+        id: Option<u64>,
+        #[command(flatten)]
+        acting: Acting,
+    },
+    /// Show a report that a merchant has bought.
+    Show {
+        /// Symbol of the merchant's points, or its address.
+        merchant: MerchantOf,
+        /// The report's id. [default: the newest]
+        id: Option<u64>,
+    },
+}
+
+pub(super) async fn sales(context: &Context, chain: &ChainClient, args: SalesArgs) -> Result<(), Failure> {
+    let days = Day::range(args.from, args.to, now_ms());
+    if days.is_empty() {
+        return Err(Failure::usage("the first day is after the last one").hint("correct --from or --to"));
+    }
+    let report = SalesReport::read(chain, args.merchant.account(chain).await?, days, args.by).await?;
+    if let Some(file) = &args.out {
+        replace(file, &report.csv().map_err(|error| Failure::local("cannot format the report", &error))?)?;
+        context.confirm(format!("saved {}", file.display()));
+    }
+    context.format.print(
+        &report,
+        |SalesReport { orders, sales, refunds, fee, commissions, proceeds, rows }| {
+            let row = |row: &SalesRow| {
+                let counts = [row.quantity, row.returned].map(|units| units.to_string());
+                [
+                    &[&row.day, &row.sku, &row.name].map(|text| printable(text))[..],
+                    &counts,
+                    &[point(row.sales), point(row.refunds)],
+                ]
+                .concat()
+            };
+            let amounts = [
+                ("sales", sales),
+                ("refunds", refunds),
+                ("fee", fee),
+                ("commissions", commissions),
+                ("proceeds", proceeds),
+            ];
+            let totals = [("orders", orders.to_string())]
+                .into_iter()
+                .chain(amounts.map(|(name, units)| (name, point(*units))));
+            format!(
+                "{}\n\n{}",
+                table(
+                    &["day", "sku", "name", "quantity", "returned", "sales", "refunds"],
+                    rows.iter().map(row)
+                ),
+                fields(totals)
+            )
+        },
+    )
+}
+
+async fn offered(chain: &ChainClient, merchant: AccountId, id: Option<u64>) -> Result<Report, Failure> {
+    let all: Vec<Report> =
+        chain.mall(Query::Reports { merchant, at_ms: id.unwrap_or(u64::MAX).min(now_ms()) }).await?;
+    all.into_iter().find(|report| id.is_none_or(|id| id == report.until_ms)).ok_or_else(|| {
+        Failure::check("not_found", "there is no such report").hint(
+            "a report appears after a period in which a category had 20 buyers; see `wmall mall report ls`",
+        )
+    })
+}
+
+pub(super) async fn run(
+    context: &Context,
+    chain: &ChainClient,
+    command: ReportCommand,
+) -> Result<(), Failure> {
+    match command {
+        ReportCommand::Ls { merchant } => {
+            let query = Query::Reports { merchant: merchant.account(chain).await?, at_ms: now_ms() };
+            let row = |Report { from_ms, until_ms, price, is_bought }: &Report| {
+                vec![
+                    until_ms.to_string(),
+                    time(*from_ms),
+                    time(*until_ms),
+                    if *is_bought { "bought".into() } else { point(*price) },
+                ]
+            };
+            let all: Vec<Report> = chain.mall(query).await?;
+            context.format.print(&all, |all| table(&["id", "from", "until", "price"], all.iter().map(row)))
+        }
+        ReportCommand::Buy { id, acting } => {
+            let merchant = acting.merchant(chain).await?;
+            let Report { until_ms, price: limit, .. } = offered(chain, merchant, id).await?;
+            execute(context, chain, Act::BuyReport { merchant, until_ms, limit }.body(), &acting.execute)
+                .await
+        }
+        ReportCommand::Show { merchant, id } => {
+            let merchant = merchant.account(chain).await?;
+            let until_ms = offered(chain, merchant, id).await?.until_ms;
+            let groups: Option<Vec<Group>> = chain.mall(Query::Report { merchant, until_ms }).await?;
+            let groups = groups.ok_or_else(|| {
+                Failure::check("not_found", "the merchant has not bought this report")
+                    .hint(format!("run `wmall mall report buy {until_ms}`"))
+            })?;
+            let row = |Group { category, buyers, units, sales }: &Group| {
+                vec![printable(category), buyers.to_string(), units.to_string(), point(*sales)]
+            };
+            context
+                .format
+                .print(&groups, |all| table(&["category", "buyers", "units", "sales"], all.iter().map(row)))
+        }
+    }
+}

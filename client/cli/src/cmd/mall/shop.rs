@@ -1,0 +1,227 @@
+//! `wmall mall`: a shop's terms and stock, and the dispatch of the other subcommands.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+use wmall_chain_api::AddressSecret;
+use wmall_chain_runtime::mall::{Act, SHOPS, Shop, StockChange, Terms};
+use wmall_client::ChainClient;
+use wmall_proto::{BucketName, ErrorCode};
+
+use super::catalogue::{self, ImportArgs, SearchArgs, stars};
+use super::reports::{self, ReportCommand, SalesArgs};
+use crate::cmd::chain::account::{SignArgs, load};
+use crate::cmd::chain::amount::{Labels, parse_amount};
+use crate::cmd::chain::transaction::{ExecuteArgs, execute};
+use crate::cmd::context::Context;
+use crate::cmd::points::merchant::{Acting, MerchantOf, fields, parse_percent, point};
+use crate::cmd::wmall::units::trimmed;
+use crate::exit::Failure;
+
+#[derive(Debug, Args)]
+pub(crate) struct OpenArgs {
+    /// Bucket in which buyers store their encrypted addresses. Without one, the shop takes no addresses.
+    #[arg(long, value_name = "BUCKET")]
+    address_bucket: Option<BucketName>,
+    /// Encrypt new addresses to the secret of --key, such as after replacing the merchant's key.
+    #[arg(long)]
+    new_address_key: bool,
+    /// Commission for referrers, in percent of an order. A new shop pays none.
+    #[arg(long, value_name = "PERCENT", value_parser = parse_percent)]
+    referral: Option<u16>,
+    /// The merchant's points that a buyer earns per POINT spent. A new shop awards none.
+    #[arg(long, value_name = "POINTS")]
+    earn: Option<String>,
+    #[command(flatten)]
+    execute: ExecuteArgs,
+}
+
+#[derive(Debug, Args)]
+#[group(required = true, multiple = false)]
+pub(crate) struct StockArgs {
+    /// Number of units that have arrived.
+    #[arg(long, value_name = "N")]
+    add: Option<u32>,
+    /// Number of available units to write off.
+    #[arg(long, value_name = "N")]
+    remove: Option<u32>,
+    /// Number of units on hand, including those reserved for orders that are not shipped.
+    #[arg(long, value_name = "N")]
+    set: Option<u32>,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum MallCommand {
+    /// Open your shop and pay its stake, or change its terms. Terms that are not given stay as they are.
+    Open(OpenArgs),
+    /// Stop taking orders. Open orders continue.
+    Close(ExecuteArgs),
+    /// Close your shop and withdraw its stake. It must have no open orders.
+    Unstake(ExecuteArgs),
+    /// Show a shop's terms and rating, proven.
+    Shop {
+        /// Symbol of the merchant's points, or its address.
+        merchant: MerchantOf,
+    },
+    /// Save the secret that opens delivery addresses, for the staff that ships orders.
+    Secret {
+        /// File to create.
+        #[arg(short = 'O', long, value_name = "FILE")]
+        out: PathBuf,
+        #[command(flatten)]
+        sign: SignArgs,
+    },
+    /// Add and update products from a CSV file with one row per variant.
+    ///
+    /// The columns are sku, product, name, variant, category, attributes, price, stock, limit, return_days,
+    /// description and image. Others are ignored. An empty cell changes nothing, and products that the file does not
+    /// name stay listed. docs/guides/shop.md has the details.
+    Import(ImportArgs),
+    /// List a shop's variants with their stock, as one validator reports them.
+    Ls {
+        /// Symbol of the merchant's points, or its address.
+        merchant: MerchantOf,
+    },
+    /// Change the stock of a variant.
+    Stock {
+        /// The variant's SKU.
+        sku: String,
+        #[command(flatten)]
+        change: StockArgs,
+        /// Your own id for the change. It counts once, so running the command again is safe.
+        #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+        reference: String,
+        #[command(flatten)]
+        acting: Acting,
+    },
+    /// Take variants off sale. Importing them again lists them again.
+    Delist {
+        /// Up to 64 SKUs.
+        #[arg(required = true)]
+        skus: Vec<String>,
+        #[command(flatten)]
+        acting: Acting,
+    },
+    /// Search the products of all shops, as one validator reports them.
+    Search(SearchArgs),
+    /// Show a product with its variants, as one validator reports it.
+    Product {
+        /// The product's id, as `wmall mall search` prints it.
+        id: u32,
+    },
+    /// Sum a shop's closed orders by day and product.
+    Sales(SalesArgs),
+    /// Buy and read reports on the sales of all shops by category.
+    #[command(subcommand)]
+    Report(ReportCommand),
+}
+
+/// Rejects a bucket that does not exist. A merchant without access to the store cannot check, and may go on.
+async fn check_bucket(context: &Context, name: &BucketName) -> Result<(), Failure> {
+    let Ok(store) = context.connect().await else { return Ok(()) };
+    match store.bucket(name.clone()).await {
+        Err(missing) if missing.code() == ErrorCode::NotFound => {
+            let hint = format!("create it with `wmall bucket create {name} --undelete 0s`");
+            return Err(Failure::from(missing).hint(hint));
+        }
+        Ok(bucket) if bucket.rules.undelete_ms > 0 || bucket.rules.retention_ms > 0 => context.confirm(
+            format!("warning: {name} has an undelete period or retention, so deleted addresses remain there"),
+        ),
+        _ => {}
+    }
+    Ok(())
+}
+
+async fn open(context: &Context, chain: &ChainClient, args: OpenArgs) -> Result<(), Failure> {
+    let key = load(&args.execute.sign.key)?;
+    if let Some(bucket) = &args.address_bucket {
+        check_bucket(context, bucket).await?;
+    }
+    let merchant = args.execute.shared_account().unwrap_or(key.account());
+    let known = chain.table_entry(&SHOPS, &merchant).await?.map(|shop| shop.terms);
+    let kept_key = known.as_ref().filter(|_| !args.new_address_key).map(|old| old.address_key);
+    let (address_bucket, referral_bps, earn) =
+        known.map(|old| (old.address_bucket, old.referral_bps, old.earn)).unwrap_or_default();
+    let terms = Terms {
+        address_key: kept_key.unwrap_or_else(|| AddressSecret::of(&key).public()),
+        address_bucket: args.address_bucket.map_or(address_bucket, |bucket| bucket.to_string()),
+        referral_bps: args.referral.unwrap_or(referral_bps),
+        earn: match &args.earn {
+            Some(points) => parse_amount(points, chain.points(&merchant).await?.decimals)?,
+            None => earn,
+        },
+    };
+    execute(context, chain, Act::Open(terms).body(), &args.execute).await
+}
+
+async fn show(context: &Context, chain: &ChainClient, merchant: &MerchantOf) -> Result<(), Failure> {
+    let shop = chain.shop(&merchant.account(chain).await?).await?;
+    let earned = match shop.terms.earn {
+        0 => "nothing".into(),
+        units => {
+            let asset = chain.points(&shop.merchant).await?.asset;
+            format!("{} per POINT", Labels::of(chain, [asset]).await.show(asset, units))
+        }
+    };
+    let parameters = chain.module_parameters().await?;
+    let required = parameters.iter().find(|found| found.name == "mall.stake").map_or(0, |found| found.value);
+    let state = match (shop.is_open, required.saturating_sub(shop.stake)) {
+        (false, _) => "closed".into(),
+        (true, 0) => "open".into(),
+        (true, missing) => {
+            format!("takes no orders until `wmall mall open` adds {} POINT to its stake", point(missing))
+        }
+    };
+    context.format.print(&shop, |Shop { merchant, stake, terms, ratings, .. }| {
+        fields([
+            ("merchant", merchant.address()),
+            ("state", state.clone()),
+            ("stake", format!("{} POINT", point(*stake))),
+            ("rating", stars(*ratings)),
+            ("buyers earn", earned),
+            ("referral", format!("{}%", trimmed(terms.referral_bps.into(), 2))),
+            (
+                "addresses",
+                if terms.address_bucket.is_empty() {
+                    "not taken".into()
+                } else {
+                    format!("in the bucket {}", terms.address_bucket)
+                },
+            ),
+        ])
+    })
+}
+
+pub(crate) async fn run(context: &Context, command: MallCommand) -> Result<(), Failure> {
+    let chain = || context.chain();
+    match command {
+        MallCommand::Open(args) => open(context, &chain()?, args).await,
+        MallCommand::Close(args) => execute(context, &chain()?, Act::Close.body(), &args).await,
+        MallCommand::Unstake(args) => execute(context, &chain()?, Act::Unstake.body(), &args).await,
+        MallCommand::Shop { merchant } => show(context, &chain()?, &merchant).await,
+        MallCommand::Secret { out, sign } => {
+            let saved = AddressSecret::of(&load(&sign.key)?).save(&out);
+            saved.map_err(|error| Failure::local("cannot save the address secret", &error))?;
+            context
+                .confirm(format!("saved {}; whoever has it can read your buyers' addresses", out.display()));
+            Ok(())
+        }
+        MallCommand::Import(args) => catalogue::import(context, args).await,
+        MallCommand::Ls { merchant } => catalogue::list(context, &chain()?, &merchant).await,
+        MallCommand::Stock { sku, change: StockArgs { add, remove, set }, reference, acting } => {
+            let change = add.map(StockChange::Add).or(remove.map(StockChange::Remove));
+            let (chain, change) = (chain()?, change.unwrap_or(StockChange::Set(set.unwrap_or(0))));
+            let act = Act::Stock { merchant: acting.merchant(&chain).await?, sku, change, reference };
+            execute(context, &chain, act.body(), &acting.execute).await
+        }
+        MallCommand::Delist { skus, acting } => {
+            let chain = chain()?;
+            let act = Act::Delist { merchant: acting.merchant(&chain).await?, skus };
+            execute(context, &chain, act.body(), &acting.execute).await
+        }
+        MallCommand::Search(args) => catalogue::search(context, &chain()?, args).await,
+        MallCommand::Product { id } => catalogue::product(context, &chain()?, id).await,
+        MallCommand::Sales(args) => reports::sales(context, &chain()?, args).await,
+        MallCommand::Report(command) => reports::run(context, &chain()?, command).await,
+    }
+}

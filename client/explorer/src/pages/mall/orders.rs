@@ -1,0 +1,181 @@
+//! Lists of orders, and an order's page with the steps that its caller may take.
+
+use wmall_chain_runtime::Audience;
+use wmall_chain_runtime::mall::{Order, OrderState, PAGE_SIZE, Party, Query, Step, WholeOrder};
+use wmall_dashboard::{Block, Cell, Document};
+
+use super::frame::{self, start};
+use crate::cells::{self, badge, count, name_of, point, words};
+use crate::error::{Result, denied, not_found, sentence};
+use crate::http::Params;
+use crate::site::Visit;
+
+fn state(state: OrderState) -> Cell {
+    use OrderState::{Cancelled, Closed, Disputed, Expired, Rejected, Returned};
+    let grade = match state {
+        Closed | Returned | Cancelled => "stable",
+        Disputed | Rejected | Expired => "danger",
+        _ => "warning",
+    };
+    badge(&name_of(state), grade)
+}
+
+/// Returns a page of a list of orders, which continues after the order in the parameter `after`.
+pub(super) async fn list(
+    visit: &Visit<'_>,
+    mut orders: Query,
+    path: &str,
+    query: &Params,
+) -> Result<[Block; 2]> {
+    if let Some(after) = query.optional("after")? {
+        orders = orders.after(after);
+    }
+    let all: Vec<Order> = visit.mall(orders).await?;
+    let rows = all.iter().map(|order| {
+        let times = [order.entered_ms(OrderState::Placed), order.deadline_ms];
+        let [placed, deadline] = times.map(|at| at.map_or_else(cells::none, cells::time));
+        [
+            cells::order(order.id),
+            placed,
+            visit.names.account_cell(&order.merchant),
+            state(order.state),
+            point(order.total),
+            deadline,
+        ]
+    });
+    let more =
+        all.get(PAGE_SIZE - 1).map(|last| ("more", query.url(path, &[("after", &last.id.to_string())])));
+    let columns = ["order", "placed", "shop", "state", "total", "deadline"];
+    Ok([
+        Block::table(("orders", "There are no orders."), columns, rows),
+        Block::Links(more.into_iter().collect()),
+    ])
+}
+
+pub(super) async fn purchases(visit: &Visit<'_>, query: &Params) -> Result<Document> {
+    let buyer = *visit
+        .viewer
+        .accounts
+        .first()
+        .ok_or_else(|| denied("this page is not public", "Sign in to see your orders."))?;
+    let orders = list(visit, Query::Purchases { buyer, before: None }, "/orders", query).await?;
+    Ok(start(visit, "Your orders").live().section("", orders))
+}
+
+pub(super) async fn disputed(visit: &Visit<'_>, query: &Params) -> Result<Document> {
+    visit.require(Audience::Governance)?;
+    let orders = list(visit, Query::Disputes { from: 0 }, "/orders/disputed", query).await?;
+    Ok(start(visit, "Disputed orders").live().section("", orders))
+}
+
+/// Returns an order that the caller may see.
+pub(crate) async fn find(visit: &Visit<'_>, id: u64) -> Result<WholeOrder> {
+    let viewer = &visit.viewer;
+    let parties = viewer.accounts.iter().map(|party| Query::Order { id, party: Some(*party) });
+    let offices = [
+        viewer.governs.then_some(Query::Dispute(id)),
+        viewer.is_auditor.then_some(Query::Order { id, party: None }),
+    ];
+    for query in Vec::from_iter(parties.chain(offices.into_iter().flatten())) {
+        if let Some(order) = visit.mall(query).await? {
+            return Ok(order);
+        }
+    }
+    visit.require(Audience::Auditors)?;
+    Err(not_found("there is no such order").hint("Check its number."))
+}
+
+/// Returns the names of the forms that the caller can use for an order now.
+fn steps(visit: &Visit<'_>, order: &Order) -> Vec<&'static str> {
+    let text = String::new;
+    let all = [
+        ("accept_order", Step::Accept),
+        ("ship_order", Step::Ship { tracking: text() }),
+        ("reject_order", Step::Reject { reason: text() }),
+        ("withdraw_order", Step::Cancel),
+        ("confirm_receipt", Step::Receive),
+        ("return_goods", Step::Return { lines: Vec::new(), reason: text() }),
+        ("refund_return", Step::Refund { restock: true }),
+        ("release_payment", Step::Close),
+        ("dispute_order", Step::Dispute { reason: text() }),
+        ("rule_on_order", Step::Rule { refund: 0, penalty: 0, reason: text() }),
+        ("rate_product", Step::Rate { sku: text(), stars: 0 }),
+    ];
+    let party = match &visit.viewer.accounts {
+        accounts if accounts.first() == Some(&order.buyer) => Party::Buyer,
+        accounts if accounts.contains(&order.merchant) => Party::Merchant,
+        _ => Party::Arbiter,
+    };
+    all.into_iter().filter(|(_, step)| step.party(order.state) == Some(party)).map(|(name, _)| name).collect()
+}
+
+pub(super) async fn page(visit: &Visit<'_>, id: u64) -> Result<Document> {
+    let WholeOrder { order, lines } = find(visit, id).await?;
+    let figures = vec![
+        ("state", state(order.state)),
+        ("total", point(order.total)),
+        ("refunded", point(order.refunded)),
+    ];
+    let mut facts =
+        vec![("shop", frame::shop(visit, &order.merchant)), ("buyer", visit.account(&order.buyer))];
+    if let Some(at_ms) = order.deadline_ms {
+        facts.extend([
+            ("deadline", cells::time(at_ms)),
+            ("at_the_deadline", words(sentence(order.default_outcome()))),
+        ]);
+    }
+    facts.extend(order.referrer.map(|referrer| ("referrer", visit.account(&referrer))));
+    if let Some(paid) = order.payout {
+        facts.extend([
+            ("proceeds", point(paid.proceeds)),
+            ("platform_fee", point(paid.fee)),
+            ("commission", point(paid.commission)),
+        ]);
+        facts.extend(
+            (paid.points > 0)
+                .then(|| ("points_earned", Cell::text(visit.names.points(&order.merchant, paid.points)))),
+        );
+    }
+    let address = order
+        .delivery
+        .as_ref()
+        .filter(|_| visit.can_sign)
+        .map(|_| ("delivery_address", format!("/orders/{id}/address")));
+    let head = [
+        Block::Figures(figures),
+        Block::Facts(facts),
+        visit.forms(&steps(visit, &order), &format!("?order={id}")),
+        Block::Links(address.into_iter().collect()),
+    ];
+    let rows = lines.iter().map(|line| {
+        let [quantity, returning, returned] =
+            [line.quantity, line.returning, line.returned].map(|units| count(units.into()));
+        let (return_by, stars) =
+            (order.return_by_ms(line).map(cells::time), line.stars.map(|stars| count(stars.into())));
+        let [return_by, stars] = [return_by, stars].map(|cell| cell.unwrap_or_else(cells::none));
+        [
+            frame::product(line.product, &line.sku),
+            point(line.price),
+            quantity,
+            returning,
+            returned,
+            return_by,
+            stars,
+        ]
+    });
+    let lines = Block::table(
+        ("lines", ""),
+        ["sku", "price", "quantity", "returning", "returned", "return_by", "stars"],
+        rows,
+    );
+    let history = order
+        .history
+        .iter()
+        .map(|change| [cells::time(change.at_ms), state(change.state), words(&change.note)]);
+    let history = Block::table(("history", ""), ["time", "state", "note"], history);
+    let page = start(visit, format!("Order {id}"))
+        .section("", head)
+        .section("Goods", [lines])
+        .section("History", [history]);
+    Ok(if order.deadline_ms.is_some() { page.live() } else { page })
+}

@@ -1,0 +1,42 @@
+//! Shows an order's delivery address to its shop, and deletes it for either party.
+
+use wmall_chain_api::AddressSecret;
+use wmall_dashboard::{Block, Document, Form};
+
+use crate::error::{Result, invalid};
+use crate::pages::mall::frame::start;
+use crate::pages::mall::orders::find;
+use crate::site::Visit;
+
+pub(crate) async fn page(
+    visit: &Visit<'_>,
+    id: u64,
+    secret: &AddressSecret,
+    delete: bool,
+) -> Result<Document> {
+    let (order, store) = (find(visit, id).await?.order, visit.site.required_store()?);
+    let delivery = order
+        .delivery
+        .as_ref()
+        .ok_or_else(|| invalid("this order has no address").hint("Go back to the order."))?;
+    let gone = || vec![Block::text("The address is deleted.")];
+    let form = (!order.awaits_shipping())
+        .then(|| Block::Form(Form::post(format!("/orders/{id}/address"), [], "Delete address")));
+    let mut blocks = if delete {
+        if order.awaits_shipping() {
+            return Err(invalid("the order is not shipped, so the shop still needs its address")
+                .hint("Delete it later."));
+        }
+        store.delete_address(&order.buyer, delivery).await.map(|_| gone())?
+    } else if visit.viewer.accounts.contains(&order.merchant) {
+        store
+            .address(&order, secret)
+            .await?
+            .map_or_else(gone, |text| text.lines().map(Block::text).chain(form).collect())
+    } else {
+        let about = "Only the shop can read the address. Either of you can delete it once the order is shipped or finished.";
+        [Block::text(about)].into_iter().chain(form).collect()
+    };
+    blocks.push(Block::Links(vec![("back_to_order", format!("/orders/{id}"))]));
+    Ok(start(visit, format!("Address of order {id}")).section("", blocks))
+}

@@ -1,0 +1,161 @@
+//! An account's cart and wish list, in a file on this machine. They never reach the chain.
+
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
+
+use serde::{Deserialize, Serialize};
+use wmall_chain_api::Hex;
+use wmall_chain_runtime::mall::Units;
+use wmall_client::ChainClient;
+use wmall_ledger::{AccountId, encode};
+use wmall_runtime::OutFile;
+use wmall_runtime::clock::now_ms;
+
+use crate::error::{PageError, Result, unavailable};
+
+/// One variant in the cart.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Line {
+    pub(super) merchant: AccountId,
+    pub(super) sku: String,
+    pub(super) quantity: u32,
+    pub(super) product: u32,
+    /// The product's name when it was added.
+    pub(super) name: String,
+    pub(super) referrer: Option<AccountId>,
+    /// Random, so that the order for these lines has a reference of its own.
+    pub(super) nonce: String,
+}
+
+/// An order that was sent, and whose outcome the cart does not reflect yet.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct Sent {
+    pub(super) lines: Vec<Line>,
+    /// When its transaction can no longer execute.
+    pub(super) until_ms: u64,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Cart {
+    pub(super) lines: Vec<Line>,
+    /// Product ids.
+    pub(super) wishes: Vec<u32>,
+    pub(super) sent: Vec<Sent>,
+}
+
+impl Cart {
+    /// Forgets a sent order. If it was placed, its units leave the cart.
+    pub(super) fn conclude(&mut self, ordered: &[Line], is_placed: bool) {
+        let known = self.sent.len();
+        self.sent.retain(|sent| reference(&sent.lines) != reference(ordered));
+        for other in ordered.iter().filter(|_| is_placed && self.sent.len() < known) {
+            if let Some(line) = self.lines.iter_mut().find(|line| line.nonce == other.nonce) {
+                // Units that were added since then need another reference.
+                line.nonce = format!("{:.16}", blake3::hash(line.nonce.as_bytes()).to_hex().as_str());
+                line.quantity = line.quantity.saturating_sub(other.quantity);
+            }
+        }
+        self.lines.retain(|line| line.quantity > 0);
+    }
+}
+
+pub(super) fn units(lines: &[Line]) -> Vec<Units> {
+    lines.iter().map(|line| Units { sku: line.sku.clone(), quantity: line.quantity }).collect()
+}
+
+/// Returns the reference of an order for these lines. Checking out again after a timeout therefore cannot order twice.
+pub(super) fn reference(lines: &[Line]) -> String {
+    let content = Vec::from_iter(lines.iter().map(|line| (&line.nonce, line.quantity)));
+    format!("cart-{:.16}", blake3::hash(&encode(&content)).to_hex().as_str())
+}
+
+/// The files of all accounts on one chain.
+pub(crate) struct Carts {
+    directory: PathBuf,
+    chain: Hex,
+    changing: Mutex<()>,
+}
+
+fn failed(file: &Path, why: io::Error) -> PageError {
+    let hint = "Free some space, or correct the file's permissions. Deleting the file empties the cart.";
+    unavailable("local", format!("cannot use {}: {why}", file.display())).hint(hint)
+}
+
+impl Carts {
+    pub(crate) fn new(directory: PathBuf, chain: Hex) -> Self {
+        Self { directory, chain, changing: Mutex::new(()) }
+    }
+
+    fn file(&self, account: &AccountId) -> PathBuf {
+        self.directory.join(format!("cart-{:.16}-{:.16}.json", self.chain.to_string(), account.to_string()))
+    }
+
+    fn load(&self, account: &AccountId) -> Result<Cart> {
+        let file = self.file(account);
+        match wmall_runtime::text::read(&file) {
+            Err(why) if why.kind() == io::ErrorKind::NotFound => Ok(Cart::default()),
+            read => read.and_then(|text| Ok(serde_json::from_str(&text)?)).map_err(|why| failed(&file, why)),
+        }
+    }
+
+    /// Changes a cart, and replaces its file atomically.
+    pub(super) fn change(
+        &self,
+        account: &AccountId,
+        change: impl FnOnce(&mut Cart) -> Result<()>,
+    ) -> Result<()> {
+        let _changing = self.changing.lock().unwrap_or_else(PoisonError::into_inner);
+        let (mut cart, file) = (self.load(account)?, self.file(account));
+        change(&mut cart)?;
+        let saved = OutFile::create(&file).and_then(|mut out| {
+            out.file().set_permissions(std::os::unix::fs::PermissionsExt::from_mode(0o600))?;
+            out.file().write_all(&serde_json::to_vec(&cart)?)?;
+            out.publish()
+        });
+        saved.map_err(|why| failed(&file, why))
+    }
+
+    pub(super) fn conclude(&self, account: &AccountId, ordered: &[Line], is_placed: bool) -> Result<()> {
+        self.change(account, |cart| {
+            cart.conclude(ordered, is_placed);
+            Ok(())
+        })
+    }
+
+    /// Returns a cart, after asking the chain for the outcome of its sent orders.
+    pub(super) async fn current(&self, chain: &ChainClient, account: &AccountId) -> Result<Cart> {
+        for Sent { lines, until_ms } in self.load(account)?.sent {
+            let has_expired = until_ms < now_ms();
+            let is_placed = chain.reference(account, &reference(&lines)).await?.is_some();
+            if is_placed || has_expired {
+                self.conclude(account, &lines, is_placed)?;
+            }
+        }
+        self.load(account)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_placed_order_leaves_the_cart_once_and_later_additions_stay() {
+        let line = |quantity| Line {
+            merchant: AccountId([1; 32]),
+            sku: "mug".into(),
+            quantity,
+            product: 1,
+            name: "Mug".into(),
+            referrer: None,
+            nonce: "n".into(),
+        };
+        let ordered = vec![line(2)];
+        let sent = vec![Sent { lines: ordered.clone(), until_ms: 0 }];
+        let mut cart = Cart { lines: vec![line(4)], wishes: Vec::new(), sent };
+        (0..2).for_each(|_| cart.conclude(&ordered, true));
+        assert_eq!((cart.lines[0].quantity, cart.sent.len()), (2, 0));
+        assert_ne!(reference(&cart.lines), reference(&ordered));
+    }
+}

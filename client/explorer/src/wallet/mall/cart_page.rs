@@ -1,0 +1,151 @@
+//! Shows and changes the cart and the wish list, at `/cart`.
+
+use std::collections::BTreeSet;
+
+use wmall_chain_runtime::mall::{MAX_LINES, OfferedVariant, Query};
+use wmall_dashboard::{Block, Document, Field, Form};
+use wmall_ledger::AccountId;
+
+use super::cart::{Cart, Carts, Line};
+use crate::cells::{self, badge, count, point, words};
+use crate::error::{Result, invalid, not_found};
+use crate::http::{Params, Reply};
+use crate::pages::mall::frame::{product, start};
+use crate::pages::mall::storefront::{cards, offer};
+use crate::sign_in::secret;
+use crate::site::Visit;
+
+const MAX_WISHES: usize = 100;
+
+async fn of_shop(visit: &Visit<'_>, merchant: AccountId, lines: &[Line]) -> Result<[Block; 3]> {
+    let skus = lines.iter().map(|line| line.sku.clone()).collect();
+    let variants: Vec<Option<OfferedVariant>> = visit.mall(Query::Variants { merchant, skus }).await?;
+    let cost = |(line, variant): (&Line, &Option<OfferedVariant>)| {
+        variant.as_ref().map_or(0, |one| one.price.saturating_mul(line.quantity.into()))
+    };
+    let rows = lines.iter().zip(&variants).map(|entry @ (line, variant)| {
+        let stock = match variant {
+            None => badge("no longer sold", "danger"),
+            Some(one) if one.available < line.quantity.into() => {
+                badge(&format!("only {} left", one.available), "danger")
+            }
+            Some(_) => badge("in stock", "stable"),
+        };
+        let (name, price) = variant
+            .as_ref()
+            .map_or((cells::none(), cells::none()), |one| (words(&one.name), point(one.price)));
+        [
+            product(line.product, &line.name),
+            name,
+            price,
+            count(line.quantity.into()),
+            point(cost(entry)),
+            stock,
+        ]
+    });
+    let total = lines.iter().zip(&variants).map(cost).fold(0, u64::saturating_add);
+    Ok([
+        Block::table(("lines", ""), ["product", "variant", "price", "quantity", "sum", "stock"], rows),
+        Block::Figures(vec![("total", point(total))]),
+        visit.forms(&["checkout"], &format!("?merchant={}", merchant.address())),
+    ])
+}
+
+pub(crate) async fn page(visit: &Visit<'_>, carts: &Carts, account: &AccountId) -> Result<Document> {
+    let Cart { lines, wishes, sent } = carts.current(&visit.site.chain, account).await?;
+    let mut page = start(visit, "Cart and wish list");
+    if !sent.is_empty() {
+        let notice = "An order is not confirmed yet. Its goods leave the cart once it is.";
+        page = page.section("", [Block::Notice(notice.into())]);
+    }
+    for merchant in BTreeSet::from_iter(lines.iter().map(|line| line.merchant)) {
+        let own = Vec::from_iter(lines.iter().filter(|line| line.merchant == merchant).cloned());
+        page = page.section(&visit.names.who(&merchant), of_shop(visit, merchant, &own).await?);
+    }
+    let line = Field::select(
+        "line",
+        "Product",
+        lines.iter().map(|line| (&line.nonce, format!("{} ({})", line.name, line.sku))),
+    );
+    let quantity = Field::new("decimal", "quantity", "Quantity").hint("0 removes it from the cart.");
+    let change = Block::Form(Form::post("/cart/set", [line, quantity], "Change quantity"));
+    page = page.section("", [if lines.is_empty() { Block::text("Your cart is empty.") } else { change }]);
+    let offers = futures_util::future::try_join_all(wishes.iter().map(|id| offer(visit, *id))).await?;
+    let wish = Field::select(
+        "product",
+        "Product",
+        offers.iter().map(|offer| (offer.product.id, &offer.product.details.name)),
+    );
+    let remove = (!offers.is_empty())
+        .then(|| Block::Form(Form::post("/cart/unwish", [wish], "Remove from wish list")));
+    let wished = cards(visit, ("wishes", "Your wish list is empty."), &offers, &Params::default());
+    Ok(page.section("Wish list", [wished].into_iter().chain(remove)))
+}
+
+async fn new_line(visit: &Visit<'_>, account: &AccountId, form: &Params) -> Result<Line> {
+    let (product, sku) = (offer(visit, form.get("product")?).await?.product, form.get::<String>("sku")?);
+    if !product.skus.contains(&sku) {
+        return Err(invalid("the shop no longer sells this variant"));
+    }
+    // A damaged link must not keep anyone from buying.
+    let referrer = form.optional("ref").ok().flatten().filter(|referrer| referrer != account);
+    let (name, nonce) = (product.details.name, format!("{:.16}", secret()));
+    Ok(Line {
+        merchant: product.merchant,
+        sku,
+        quantity: form.get("quantity")?,
+        product: product.id,
+        name,
+        referrer,
+        nonce,
+    })
+}
+
+fn add(cart: &mut Cart, new: Line) -> Result<()> {
+    let is_full = cart.lines.len() >= MAX_LINES;
+    match cart.lines.iter_mut().find(|line| (line.merchant, &line.sku) == (new.merchant, &new.sku)) {
+        _ if new.quantity == 0 => return Err(invalid("the quantity must be at least 1")),
+        Some(line) => {
+            (line.quantity, line.referrer) =
+                (line.quantity.saturating_add(new.quantity), new.referrer.or(line.referrer))
+        }
+        None if is_full => return Err(invalid(format!("the cart has {MAX_LINES} lines already"))),
+        None => cart.lines.push(new),
+    }
+    Ok(())
+}
+
+pub(crate) async fn change(
+    visit: &Visit<'_>,
+    (carts, account): (&Carts, &AccountId),
+    action: &str,
+    form: &Params,
+) -> Result<Reply> {
+    match action {
+        "add" => {
+            let line = new_line(visit, account, form).await?;
+            carts.change(account, |cart| add(cart, line))?;
+        }
+        "set" => carts.change(account, |cart| {
+            let quantity = form.get("quantity")?;
+            cart.lines
+                .iter_mut()
+                .filter(|line| line.nonce == form.text("line"))
+                .for_each(|line| line.quantity = quantity);
+            cart.lines.retain(|line| line.quantity > 0);
+            Ok(())
+        })?,
+        "wish" | "unwish" => {
+            let id = offer(visit, form.get("product")?).await?.product.id;
+            carts.change(account, |cart| {
+                cart.wishes.retain(|wish| *wish != id);
+                cart.wishes.extend((action == "wish").then_some(id));
+                (cart.wishes.len() <= MAX_WISHES)
+                    .then_some(())
+                    .ok_or_else(|| invalid("the wish list has 100 products already"))
+            })?;
+        }
+        _ => return Err(not_found("there is no such page")),
+    }
+    Ok(Reply::Redirect("/cart".into()))
+}

@@ -1,0 +1,193 @@
+//! Delivery addresses: encrypted to a shop with HPKE (RFC 9180), and kept in the store, where they can be deleted.
+//!
+//! The ciphertext and the object's name are bound to the buyer. An order that cites another buyer's address therefore
+//! cannot make the merchant read or delete it.
+
+use rustls::crypto::aws_lc_rs::hpke::DH_KEM_X25519_HKDF_SHA256_AES_128 as SUITE;
+use rustls::crypto::hpke::{EncapsulatedSecret, Hpke, HpkePublicKey};
+use wmall_chain_api::{AddressSecret, Hex};
+use wmall_chain_runtime::mall::{Delivery, FileHash, Order, Shop};
+use wmall_ledger::AccountId;
+use wmall_proto::rpc::Condition;
+use wmall_proto::{BucketName, ErrorCode, ObjectName, RpcError};
+
+use crate::error::ClientError;
+use crate::get::Source;
+use crate::put::PutOptions;
+use crate::store::Client;
+
+const MAX_ADDRESS: usize = 1024;
+const KEY_BYTES: usize = 32;
+const TAG_BYTES: usize = 16;
+
+fn error(code: ErrorCode, reason: impl Into<String>, hint: &str) -> ClientError {
+    RpcError::new(code, reason.into()).hint(hint).into()
+}
+
+fn info(buyer: &AccountId) -> Vec<u8> {
+    [&b"wmall 2026 address v1"[..], &buyer.0].concat()
+}
+
+fn object(
+    buyer: &AccountId,
+    Delivery { bucket, digest }: &Delivery,
+) -> Result<(BucketName, ObjectName), ClientError> {
+    let name = Hex(blake3::derive_key("wmall 2026 address name v1", &[buyer.0, digest.0].concat()));
+    bucket.parse().ok().zip(format!("addresses/{name}").parse().ok()).ok_or_else(|| {
+        let hint = "the merchant names a bucket with `wmall mall open --address-bucket`";
+        error(ErrorCode::BadRequest, "the shop takes no delivery addresses", hint)
+    })
+}
+
+/// An address that only one shop can read.
+#[derive(Debug, Clone)]
+pub struct SealedAddress {
+    buyer: AccountId,
+    delivery: Delivery,
+    bytes: Vec<u8>,
+}
+
+impl SealedAddress {
+    /// Encrypts a buyer's address to a shop. Read `shop` with a proof, so that no validator can replace its key.
+    ///
+    /// # Errors
+    ///
+    /// `OutOfBounds` unless the text has 1 to 1,024 bytes. `BadRequest` if the shop takes no addresses.
+    pub fn new(shop: &Shop, buyer: AccountId, text: &str) -> Result<Self, ClientError> {
+        if !(1..=MAX_ADDRESS).contains(&text.trim().len()) {
+            let reason = format!("a delivery address has 1 to {MAX_ADDRESS} bytes");
+            return Err(error(ErrorCode::OutOfBounds, reason, "give only what the parcel's label needs"));
+        }
+        let sealed = SUITE.seal(
+            &info(&buyer),
+            &[],
+            text.trim().as_bytes(),
+            &HpkePublicKey(shop.terms.address_key.into()),
+        );
+        let (key, ciphertext) = sealed.map_err(|_| {
+            error(
+                ErrorCode::BadRequest,
+                "the shop's address key is invalid",
+                "the merchant must run `wmall mall open --new-address-key`",
+            )
+        })?;
+        let bytes = [key.0, ciphertext].concat();
+        let delivery = Delivery {
+            bucket: shop.terms.address_bucket.clone(),
+            digest: FileHash(blake3::hash(&bytes).into()),
+        };
+        object(&buyer, &delivery).map(|_| Self { buyer, delivery, bytes })
+    }
+
+    /// Returns what the order must cite.
+    pub fn delivery(&self) -> &Delivery {
+        &self.delivery
+    }
+}
+
+fn open(bytes: &[u8], buyer: &AccountId, secret: &AddressSecret) -> Option<String> {
+    let (key, ciphertext) = bytes.split_at_checked(KEY_BYTES)?;
+    let text = SUITE.open(
+        &EncapsulatedSecret(key.into()),
+        &info(buyer),
+        &[],
+        ciphertext,
+        &secret.bytes().to_vec().into(),
+    );
+    Some(String::from_utf8_lossy(&text.ok()?).into())
+}
+
+impl Client {
+    /// Stores a sealed address. Do this before placing its order.
+    ///
+    /// # Errors
+    ///
+    /// As [`Client::put`].
+    pub async fn put_address(&self, address: &SealedAddress) -> Result<(), ClientError> {
+        let options =
+            PutOptions { object: Some(object(&address.buyer, &address.delivery)?), ..PutOptions::default() };
+        self.put(&mut address.bytes.as_slice(), &options).await.map(drop)
+    }
+
+    /// Returns an order's address, or `None` if the order has none or the address was deleted. The text comes from the
+    /// buyer, and can contain control characters.
+    ///
+    /// # Errors
+    ///
+    /// `Corrupt` if the object is not the one that the order cites, `Denied` if `secret` does not open it.
+    pub async fn address(
+        &self,
+        order: &Order,
+        secret: &AddressSecret,
+    ) -> Result<Option<String>, ClientError> {
+        let Some(delivery) = &order.delivery else { return Ok(None) };
+        let (bucket, name) = object(&order.buyer, delivery)?;
+        let bytes = match self
+            .read(&Source::Object(bucket, name), (KEY_BYTES + MAX_ADDRESS + TAG_BYTES) as u64)
+            .await
+        {
+            Err(missing) if missing.code() == ErrorCode::NotFound => return Ok(None),
+            read => read?,
+        };
+        if blake3::hash(&bytes) != delivery.digest.0 {
+            return Err(error(
+                ErrorCode::Corrupt,
+                "the stored address is not the one that the buyer signed for",
+                "reject the order",
+            ));
+        }
+        let hint = "use the key that had opened the shop when the order was placed, or its file from `wmall mall secret`";
+        open(&bytes, &order.buyer, secret)
+            .map(Some)
+            .ok_or_else(|| error(ErrorCode::Denied, "this secret does not open the address", hint))
+    }
+
+    /// Deletes an address. Returns false if it was not stored. Only the `admin` scope can purge, so for other callers
+    /// the ciphertext can be restored during the bucket's undelete period.
+    ///
+    /// # Errors
+    ///
+    /// As [`Client::remove`].
+    pub async fn delete_address(&self, buyer: &AccountId, delivery: &Delivery) -> Result<bool, ClientError> {
+        let (bucket, name) = object(buyer, delivery)?;
+        let purge = self.bucket(bucket.clone()).await?.rules.undelete_ms > 0;
+        let remove = |purge| self.remove(bucket.clone(), name.clone(), Condition::None, purge);
+        let removed = match remove(purge).await {
+            Err(denied) if purge && denied.code() == ErrorCode::Denied => remove(false).await,
+            removed => removed,
+        };
+        match removed {
+            Err(missing) if missing.code() == ErrorCode::NotFound => Ok(false),
+            removed => removed.map(|()| true),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use wmall_chain_api::KeyFile;
+    use wmall_chain_runtime::mall::{Ratings, Terms};
+
+    use super::*;
+
+    #[test]
+    fn an_address_opens_only_for_its_shop_and_its_buyer() {
+        let [secret, other] = [1, 2].map(|seed| AddressSecret::of(&KeyFile::of_seed([seed; 32])));
+        let terms =
+            Terms { address_key: secret.public(), address_bucket: "inbox".into(), referral_bps: 0, earn: 0 };
+        let shop = Shop {
+            merchant: AccountId([0; 32]),
+            is_open: true,
+            stake: 0,
+            terms,
+            ratings: Ratings::default(),
+        };
+        let [buyer, stranger] = [AccountId([3; 32]), AccountId([4; 32])];
+        let SealedAddress { bytes, delivery, .. } = SealedAddress::new(&shop, buyer, " 1 High St\n").unwrap();
+        assert_eq!(open(&bytes, &buyer, &secret).as_deref(), Some("1 High St"));
+        assert_eq!([open(&bytes, &stranger, &secret), open(&bytes, &buyer, &other)], [None, None]);
+        assert!((0..bytes.len()).all(|length| open(&bytes[..length], &buyer, &secret).is_none()));
+        assert_ne!(object(&buyer, &delivery).unwrap(), object(&stranger, &delivery).unwrap());
+        assert!(["", &"x".repeat(1025)].iter().all(|text| SealedAddress::new(&shop, buyer, text).is_err()));
+    }
+}

@@ -1,0 +1,242 @@
+//! Reads a catalogue file, with one row per variant, and checks what can be checked without the chain.
+
+use std::collections::BTreeMap;
+use std::io::Read;
+use std::str::FromStr;
+
+use schemars::JsonSchema;
+use serde::Serialize;
+use wmall_chain_runtime::mall::{Attribute, Details, FileHash, Listing, Variant};
+use wmall_ledger::json::Decimal;
+
+use crate::amount::DecimalMark;
+use crate::error::{TillError, invalid, quoted};
+use crate::notation::Notation;
+use crate::rows::{Layout, Rows, is_total, renamed};
+use crate::sale::id;
+
+const ROLES: [&str; 12] = [
+    "sku",
+    "price",
+    "stock",
+    "limit",
+    "return_days",
+    "product",
+    "variant",
+    "name",
+    "category",
+    "attributes",
+    "description",
+    "image",
+];
+const MAX_ROWS: usize = 200_000;
+const MAX_BYTES: u64 = 256 << 20;
+/// Numbers are read with nine decimals. A price has four, and a count none.
+const PRICE_SCALE: i128 = 100_000;
+const COUNT_SCALE: i128 = 1_000_000_000;
+pub(super) const ROW_HINT: &str = "correct the row; docs/guides/shop.md lists the columns";
+
+/// The header names of a catalogue's columns.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CatalogueColumns([String; 12]);
+
+impl Default for CatalogueColumns {
+    fn default() -> Self {
+        Self(ROLES.map(String::from))
+    }
+}
+
+/// Parses a list such as `sku=stock_code,name=title`. A column that gets another role loses its own.
+impl FromStr for CatalogueColumns {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let names = renamed(ROLES, text)?;
+        let is_taken = |own: usize| {
+            names[own] == ROLES[own] && names.iter().filter(|name| **name == ROLES[own]).count() > 1
+        };
+        // No header has a name with a space, since spaces are folded into underscores.
+        Ok(Self(std::array::from_fn(|own| if is_taken(own) { " ".into() } else { names[own].clone() })))
+    }
+}
+
+/// What a row says. `None` stands for an empty cell, which changes nothing.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Row {
+    pub(super) sku: String,
+    pub(super) price: Option<u64>,
+    pub(super) stock: Option<u32>,
+    pub(super) limit: Option<Option<u32>>,
+    pub(super) return_days: Option<u16>,
+    pub(super) product: Option<String>,
+    pub(super) variant: Option<String>,
+    pub(super) name: Option<String>,
+    pub(super) category: Option<String>,
+    pub(super) attributes: Option<Vec<Attribute>>,
+    /// Empty to remove the description.
+    pub(super) description: Option<String>,
+    pub(super) images: Option<Vec<String>>,
+}
+
+/// What a catalogue file contains.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct CatalogueTotals {
+    /// Number of different SKUs.
+    pub variants: u64,
+    /// Rows that repeat an earlier row.
+    pub duplicates: u64,
+    /// The SKUs of rows that were skipped as a spreadsheet's totals. They may be empty.
+    pub skipped: Vec<String>,
+    /// Sum of the column `stock`.
+    pub stock: u64,
+    /// That stock at the file's prices, in units of POINT.
+    #[serde(with = "Decimal")]
+    pub stock_value: u64,
+    /// The columns that are not read, and so never reach the ledger.
+    pub ignored_columns: Vec<String>,
+}
+
+/// Returns a cell's text. The word `none` gives an empty text, which removes a value.
+fn removable(text: String) -> Option<String> {
+    (!text.is_empty()).then(|| if text.eq_ignore_ascii_case("none") { String::new() } else { text })
+}
+
+/// Puts a cell on one line, with single spaces.
+fn one_line(text: &str) -> Option<String> {
+    Some(Vec::from_iter(text.split_whitespace()).join(" ")).filter(|text| !text.is_empty())
+}
+
+fn items(text: &str) -> impl Iterator<Item = &str> {
+    text.split(['|', ';', '\n']).map(str::trim).filter(|item| !item.is_empty())
+}
+
+fn attributes(text: &str) -> Result<Vec<Attribute>, String> {
+    let attribute = |item: &str| {
+        let (name, value) = item.split_once('=').or_else(|| item.split_once(':'))?;
+        Some(Attribute { name: one_line(name)?, value: one_line(value)? })
+    };
+    items(text)
+        .map(|item| {
+            attribute(item).ok_or_else(|| format!("the attribute {} is not NAME=VALUE", quoted(item)))
+        })
+        .collect()
+}
+
+/// Divides a number by `scale`. Spreadsheets write 2.55 as 2.5499999999999998, so the last decimal may be off by one.
+fn exact<T: TryFrom<i128>>(value: Option<i128>, scale: i128, rule: &str) -> Result<Option<T>, String> {
+    let whole = |value: i128| {
+        T::try_from((value + 1) / scale).ok().filter(|_| value >= 0 && (value + 1) % scale <= 2)
+    };
+    value.map(|value| whole(value).ok_or_else(|| rule.to_string())).transpose()
+}
+
+/// Completes a row whose four numbers have been read.
+fn row(fields: [String; 12], [price, stock, limit, days]: [Option<i128>; 4]) -> Result<Row, String> {
+    let [sku, _, _, no_limit, _, product, variant, name, category, attribute_list, description, image] =
+        fields;
+    let limit = exact(limit, COUNT_SCALE, "the limit must be a whole number, or `none`")?;
+    let row = Row {
+        sku: id("SKU", &sku)?.into(),
+        price: exact(price, PRICE_SCALE, "the price is negative or too large, or has more than 4 decimals")?,
+        stock: exact(stock, COUNT_SCALE, "the stock must be a whole number from 0 to 4294967295")?,
+        limit: (!no_limit.is_empty()).then_some(limit),
+        return_days: exact(days, COUNT_SCALE, "the return period must be a whole number of days")?,
+        product: one_line(id("product", &product)?),
+        variant: one_line(&variant).and_then(removable),
+        name: one_line(&name),
+        category: one_line(&category),
+        attributes: removable(attribute_list).as_deref().map(attributes).transpose()?,
+        description: removable(description),
+        images: removable(image).map(|text| items(&text).map(Into::into).collect()),
+    };
+    let (sku, name) = (row.sku.clone(), row.variant.clone().unwrap_or_default());
+    let text = |cell: &Option<String>| cell.clone().unwrap_or_else(|| "unchanged".into());
+    let details = Details {
+        code: text(&row.product),
+        name: text(&row.name),
+        category: text(&row.category),
+        attributes: row.attributes.clone().unwrap_or_default(),
+        return_days: row.return_days.unwrap_or(0),
+        description: None,
+        images: row.images.iter().flatten().map(|_| FileHash([0; 32])).collect(),
+    };
+    Listing { details, variants: vec![Variant { sku, name, price: row.price, limit, stock: None }] }
+        .check()?;
+    Ok(row)
+}
+
+fn in_column(mut error: TillError, role: &str) -> TillError {
+    if let TillError::Invalid { why, .. } = &mut error {
+        *why = why.replacen("the amount", &format!("the {role}"), 1);
+    }
+    error
+}
+
+/// Returns the rows with their lines, and their totals.
+pub(super) fn read(
+    input: impl Read,
+    columns: &CatalogueColumns,
+    mark: Option<DecimalMark>,
+) -> Result<(Vec<(u64, Row)>, CatalogueTotals), TillError> {
+    let hint = "name the file's columns, such as --columns sku=stock_code,name=title";
+    let layout = Layout { names: columns.0.clone(), required: 1, essential: &[0], prose: Some(10), hint };
+    let (mut input, mut raw) = (input.take(MAX_BYTES), Vec::new());
+    let mut rows = Rows::open(&mut input, &layout)?;
+    let is_renamed = |(column, name): &(usize, &String)| ![ROLES[*column], " "].contains(&name.as_str());
+    if let Some((_, name)) = columns.0.iter().enumerate().filter(is_renamed).find(|(at, _)| !rows.has(*at)) {
+        return Err(invalid(1, format!("the header has no column {}", quoted(name)), "correct --columns"));
+    }
+    let mut notation = Notation::new(mark, rows.separator, ROW_HINT);
+    let mut totals = CatalogueTotals { ignored_columns: rows.ignored(), ..CatalogueTotals::default() };
+    while let Some((line, fields)) = rows.next()? {
+        let [sku, .., name, _, _, _, _] = &fields;
+        if if sku.is_empty() {
+            fields.iter().any(|text| is_total(text))
+        } else {
+            is_total(sku) && name.is_empty()
+        } {
+            if !totals.skipped.contains(sku) {
+                totals.skipped.push(sku.clone());
+            }
+            continue;
+        }
+        if raw.len() == MAX_ROWS {
+            return Err(invalid(line, format!("the file has more than {MAX_ROWS} rows"), "split it"));
+        }
+        let mut numbers = [None; 4];
+        for ((number, text), role) in numbers.iter_mut().zip(&fields[1..]).zip(&ROLES[1..]) {
+            if !(text.is_empty() || *role == "limit" && text.eq_ignore_ascii_case("none")) {
+                let read = notation.read(line, text.trim_end_matches("POINT"));
+                *number = Some(read.map_err(|error| in_column(error, role))?);
+            }
+        }
+        raw.push((line, fields, numbers));
+    }
+    drop(rows);
+    if input.limit() == 0 {
+        return Err(invalid(1, "the file has more than 256 MiB", "split it"));
+    }
+    let (mark, mut all, mut seen) = (notation.mark()?, Vec::<(u64, Row)>::new(), BTreeMap::new());
+    for (line, fields, numbers) in raw {
+        let row = row(fields, numbers.map(|number| number.map(|both| both[mark])))
+            .map_err(|why| invalid(line, why, ROW_HINT))?;
+        match all.get(*seen.entry(row.sku.clone()).or_insert(all.len())) {
+            Some((_, first)) if *first == row => totals.duplicates += 1,
+            Some((first, _)) => {
+                return Err(invalid(
+                    line,
+                    format!("line {first} has the SKU {} with other values", quoted(&row.sku)),
+                    "keep one row per SKU",
+                ));
+            }
+            None => {
+                let stock = u64::from(row.stock.unwrap_or(0));
+                (totals.variants, totals.stock) = (totals.variants + 1, totals.stock + stock);
+                totals.stock_value =
+                    totals.stock_value.saturating_add(stock.saturating_mul(row.price.unwrap_or(0)));
+                all.push((line, row));
+            }
+        }
+    }
+    Ok((all, totals))
+}

@@ -1,0 +1,115 @@
+//! Updates a shop's catalogue from a CSV file.
+//!
+//! The whole file is checked before anything is sent. Only products that differ from the chain are sent, so running an
+//! import again completes one that was interrupted.
+
+mod file;
+mod media;
+mod plan;
+#[cfg(test)]
+mod tests;
+
+use std::io::Read;
+use std::path::PathBuf;
+
+use schemars::JsonSchema;
+use serde::Serialize;
+use wmall_chain_api::KeyFile;
+use wmall_chain_runtime::mall::{Act, MAX_LISTINGS, Offer};
+use wmall_client::{ChainClient, Client};
+use wmall_ledger::{AccountId, encode};
+use wmall_proto::BucketName;
+
+use self::file::Row;
+pub use self::file::{CatalogueColumns, CatalogueTotals};
+pub use self::media::{MAX_DESCRIPTION_BYTES, MAX_IMAGE_BYTES, image_type};
+use self::plan::{Files, plan};
+use crate::amount::DecimalMark;
+use crate::error::{TillError, invalid, quoted};
+
+/// The size after which a transaction takes no further product.
+const BATCH_BYTES: usize = 48 << 10;
+
+/// A catalogue file in which every row is valid.
+pub struct Catalogue {
+    rows: Vec<(u64, Row)>,
+    directory: Option<PathBuf>,
+    /// What the file contains.
+    pub totals: CatalogueTotals,
+    /// Whether it has descriptions or images that must be stored.
+    pub needs_store: bool,
+}
+
+/// The result of [`Catalogue::send`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
+#[schemars(rename = "CatalogueUpdate")]
+pub struct Updated {
+    /// Number of products that were added or changed.
+    pub changed: u64,
+    /// Number of products that already were as the file states.
+    pub unchanged: u64,
+}
+
+impl Catalogue {
+    /// Reads and checks a whole file. The paths of images are relative to `directory`; without it, images must be CIDs.
+    ///
+    /// # Errors
+    ///
+    /// [`TillError::Invalid`] with the line of a bad or ambiguous row.
+    pub fn read(
+        input: impl Read,
+        columns: &CatalogueColumns,
+        mark: Option<DecimalMark>,
+        directory: Option<PathBuf>,
+    ) -> Result<Self, TillError> {
+        let (rows, totals) = file::read(input, columns, mark)?;
+        let needs_store = media::check(&rows, directory.as_deref())?;
+        Ok(Self { rows, directory, totals, needs_store })
+    }
+
+    /// Checks the rows against the shop's `current` catalogue.
+    ///
+    /// # Errors
+    ///
+    /// [`TillError::Invalid`] if a product would be incomplete, or beyond a limit.
+    pub fn check(&self, current: &[Offer]) -> Result<(), TillError> {
+        let mut listed = current.iter().flat_map(|offer| &offer.product.skus);
+        if let Some(sku) = listed.find(|sku| self.totals.skipped.contains(sku)) {
+            let why = format!("the row of the listed SKU {} looks like a spreadsheet's totals", quoted(sku));
+            return Err(invalid(1, why, "give its name in the column `name`"));
+        }
+        plan(&self.rows, current, &Files::default()).map(drop)
+    }
+
+    /// Stores the descriptions and images in `store`, and lists the products that differ from `current`. `key` belongs
+    /// to the merchant or its finance staff.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::check`], or [`TillError::Store`] or [`TillError::Listing`]. Earlier batches stay listed.
+    pub async fn send(
+        &self,
+        (chain, store): (&ChainClient, Option<&(Client, BucketName)>),
+        (key, merchant): (&KeyFile, AccountId),
+        current: &[Offer],
+    ) -> Result<Updated, TillError> {
+        self.check(current)?;
+        let files = media::upload(&self.rows, store, self.directory.as_deref()).await?;
+        let (listings, unchanged) = plan(&self.rows, current, &files)?;
+        let (changed, mut listings) = (listings.len() as u64, listings.into_iter().peekable());
+        while let Some(&(line, _)) = listings.peek() {
+            let (mut products, mut bytes) = (Vec::new(), 0);
+            while let Some((_, listing)) =
+                listings.next_if(|_| products.len() < MAX_LISTINGS && bytes < BATCH_BYTES)
+            {
+                bytes += encode(&listing).len();
+                products.push(listing);
+            }
+            chain
+                .mall_act(key, &Act::List { merchant, products })
+                .await
+                .map_err(|source| TillError::Listing { line, source })?;
+        }
+        Ok(Updated { changed, unchanged })
+    }
+}

@@ -1,0 +1,70 @@
+//! Finds the decimal mark and the currency that all amounts of a file share.
+
+use crate::amount::{DecimalMark, Written};
+use crate::error::{TillError, invalid, quoted};
+
+const MARKS: [DecimalMark; 2] = [DecimalMark::Point, DecimalMark::Comma];
+
+/// What the amounts so far reveal about the file's decimal mark and currency.
+pub(crate) struct Notation {
+    /// Whether each of [`MARKS`] has fitted all amounts.
+    fits: [bool; 2],
+    /// The first amount whose value depends on the mark.
+    ambiguous: Option<(u64, String)>,
+    /// Whether a comma separates the fields. Programs that write a decimal comma use another separator, so a
+    /// point is then a decimal point.
+    is_comma_separated: bool,
+    currency: String,
+    /// What to try if an amount is not a number.
+    hint: &'static str,
+}
+
+impl Notation {
+    /// Without `mark`, the amounts must reveal their decimal mark.
+    pub(crate) fn new(mark: Option<DecimalMark>, separator: u8, hint: &'static str) -> Self {
+        let fits = MARKS.map(|known| mark.is_none_or(|mark| mark == known));
+        Self { fits, ambiguous: None, is_comma_separated: separator == b',', currency: String::new(), hint }
+    }
+
+    /// Returns an amount's value under each of [`MARKS`].
+    pub(crate) fn read(&mut self, line: u64, text: &str) -> Result<[i128; 2], TillError> {
+        let written = Written::of(text);
+        let values = MARKS.map(|mark| written.as_ref()?.value(mark));
+        let Some(written) = written.filter(|_| values != [None; 2]) else {
+            return Err(invalid(line, format!("the amount {} is not a number", quoted(text)), self.hint));
+        };
+        self.fits = [0, 1].map(|mark| self.fits[mark] && values[mark].is_some());
+        if self.fits == [false; 2] {
+            let why = format!(
+                "the amount {} has another decimal mark than earlier rows or --decimal",
+                quoted(text)
+            );
+            return Err(invalid(line, why, "write all amounts with the same decimal mark"));
+        }
+        if self.currency.is_empty() {
+            self.currency = written.currency;
+        } else if !written.currency.is_empty() && written.currency != self.currency {
+            let why = format!("the amount {} is not in {}, as earlier rows are", quoted(text), self.currency);
+            return Err(invalid(line, why, "import each currency from its own file, at its own rate"));
+        }
+        if values[0] != values[1]
+            && self.ambiguous.is_none()
+            && (text.contains(',') || !self.is_comma_separated)
+        {
+            self.ambiguous = Some((line, quoted(text)));
+        }
+        Ok(values.map(Option::unwrap_or_default))
+    }
+
+    /// Returns the index of the file's mark in [`MARKS`].
+    pub(crate) fn mark(self) -> Result<usize, TillError> {
+        match (self.fits, self.ambiguous) {
+            ([true, true], Some((line, text))) => {
+                let why =
+                    format!("the amount {text} is ambiguous: its mark can separate decimals or thousands");
+                Err(invalid(line, why, "state the decimal mark with --decimal point or --decimal comma"))
+            }
+            ([is_point, _], _) => Ok(usize::from(!is_point)),
+        }
+    }
+}

@@ -1,0 +1,221 @@
+//! A shop's sales by day and product, summed from its closed orders.
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::str::FromStr;
+
+use schemars::JsonSchema;
+use serde::Serialize;
+use wmall_chain_api::show_amount;
+use wmall_chain_runtime::mall::{Query, WholeOrder};
+use wmall_chain_runtime::point::POINT_DECIMALS;
+use wmall_client::{ChainClient, ChainError};
+use wmall_ledger::AccountId;
+use wmall_ledger::json::Decimal;
+
+use crate::formula::{inert, spreadsheet};
+
+const DAY_MS: u64 = 86_400_000;
+const MAX_ORDERS: u64 = 1_000_000;
+const MAX_ROWS: usize = 1_000_000;
+
+/// A day in UTC, counted from the Unix epoch and written as `2026-01-31`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Day(u64);
+
+impl Day {
+    /// Returns the day of a time.
+    pub fn of(ms: u64) -> Self {
+        Self(ms / DAY_MS)
+    }
+
+    /// Returns the days between two optional ends. By default they are the 30 days up to the one of `now_ms`.
+    pub fn range(first: Option<Self>, last: Option<Self>, now_ms: u64) -> RangeInclusive<Self> {
+        let last = last.unwrap_or(Self::of(now_ms));
+        first.unwrap_or(Self(last.0.saturating_sub(29)))..=last
+    }
+}
+
+impl FromStr for Day {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, &'static str> {
+        let start = humantime::parse_rfc3339(&format!("{}T00:00:00Z", text.trim())).ok();
+        let since = start.and_then(|start| start.duration_since(std::time::UNIX_EPOCH).ok());
+        since.map(|since| Self::of(since.as_millis() as u64)).ok_or("write a day such as 2026-01-31")
+    }
+}
+
+impl std::fmt::Display for Day {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        // The library cannot write years after 9999.
+        let start = std::time::UNIX_EPOCH + std::time::Duration::from_secs(self.0.min(2_932_896) * 86_400);
+        write!(f, "{:.10}", humantime::format_rfc3339(start).to_string())
+    }
+}
+
+/// What the rows of a report stand for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Grouping {
+    /// A day.
+    Day,
+    /// A variant of a product.
+    Product,
+    /// A variant on a day.
+    Both,
+}
+
+impl FromStr for Grouping {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, &'static str> {
+        let all = [("day", Self::Day), ("product", Self::Product), ("both", Self::Both)];
+        all.into_iter()
+            .find(|(name, _)| *name == text)
+            .map(|(_, found)| found)
+            .ok_or("write day, product or both")
+    }
+}
+
+/// One row of a report. Amounts are in units of POINT.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct SalesRow {
+    /// The day on which the orders closed. Empty in a report by product.
+    pub day: String,
+    /// The variant. Empty in a report by day, and for the refunds that arbiters have ruled.
+    pub sku: String,
+    /// The current name of its product.
+    pub name: String,
+    /// The units ordered.
+    pub quantity: u64,
+    /// The units returned.
+    pub returned: u64,
+    /// What buyers paid.
+    #[serde(with = "Decimal")]
+    pub sales: u64,
+    /// What they got back.
+    #[serde(with = "Decimal")]
+    pub refunds: u64,
+}
+
+impl SalesRow {
+    /// Returns the sales less the refunds.
+    pub fn net(&self) -> i128 {
+        i128::from(self.sales) - i128::from(self.refunds)
+    }
+}
+
+/// The orders of a shop that closed on some days. The amounts equal the lines that they add to its statements.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct SalesReport {
+    /// Number of orders.
+    pub orders: u64,
+    /// What buyers paid, in units of POINT.
+    #[serde(with = "Decimal")]
+    pub sales: u64,
+    /// What they got back.
+    #[serde(with = "Decimal")]
+    pub refunds: u64,
+    /// The platform's fee.
+    #[serde(with = "Decimal")]
+    pub fee: u64,
+    /// The referrers' commissions.
+    #[serde(with = "Decimal")]
+    pub commissions: u64,
+    /// What the merchant received.
+    #[serde(with = "Decimal")]
+    pub proceeds: u64,
+    /// The rows, by day and SKU.
+    pub rows: Vec<SalesRow>,
+}
+
+fn add<const N: usize>(sums: [&mut u64; N], amounts: [u64; N]) {
+    sums.into_iter().zip(amounts).for_each(|(sum, amount)| *sum = sum.saturating_add(amount));
+}
+
+impl SalesReport {
+    /// Reads a report from the validators, unverified.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::Refused`] if it would have more than a million orders or rows.
+    pub async fn read(
+        chain: &ChainClient,
+        merchant: AccountId,
+        days: RangeInclusive<Day>,
+        by: Grouping,
+    ) -> Result<Self, ChainError> {
+        let products = if by == Grouping::Day { Vec::new() } else { chain.catalogue(merchant).await? };
+        let names = BTreeMap::from_iter(
+            products.into_iter().map(|offer| (offer.product.id, offer.product.details.name)),
+        );
+        let (mut report, mut rows) = (Self::default(), BTreeMap::<(String, String), SalesRow>::new());
+        let (mut from_ms, mut from_order, until_ms) =
+            (days.start().0 * DAY_MS, 0, (days.end().0 + 1) * DAY_MS);
+        while report.orders <= MAX_ORDERS && rows.len() <= MAX_ROWS {
+            let page: Vec<WholeOrder> =
+                chain.mall(Query::Sales { merchant, from_ms, from_order, until_ms }).await?;
+            if page.is_empty() {
+                report.rows =
+                    rows.into_iter().map(|((day, sku), row)| SalesRow { day, sku, ..row }).collect();
+                return Ok(report);
+            }
+            for WholeOrder { order, lines } in page {
+                (from_ms, from_order) =
+                    (order.history.last().map_or(until_ms, |last| last.at_ms), order.id.saturating_add(1));
+                let day = if by == Grouping::Product { String::new() } else { Day::of(from_ms).to_string() };
+                let [fee, commission, proceeds] =
+                    order.payout.map_or([0; 3], |paid| [paid.fee, paid.commission, paid.proceeds]);
+                let Self { orders, sales, refunds, fee: fees, commissions, proceeds: paid, .. } = &mut report;
+                add(
+                    [orders, sales, refunds, fees, commissions, paid],
+                    [1, order.total, order.refunded, fee, commission, proceeds],
+                );
+                let mut ruled = order.refunded;
+                for line in lines {
+                    let sku = if by == Grouping::Day { String::new() } else { line.sku.clone() };
+                    let SalesRow { name, quantity, returned, sales, refunds, .. } =
+                        rows.entry((day.clone(), sku)).or_default();
+                    *name = names.get(&line.product).cloned().unwrap_or_default();
+                    let amounts = [
+                        line.quantity.into(),
+                        line.returned.into(),
+                        line.value(line.quantity),
+                        line.value(line.returned),
+                    ];
+                    add([quantity, returned, sales, refunds], amounts);
+                    ruled = ruled.saturating_sub(line.value(line.returned));
+                }
+                if ruled > 0 {
+                    let row = rows.entry((day, String::new())).or_default();
+                    row.name = if by == Grouping::Day { "" } else { "Refunds by arbiters" }.into();
+                    add([&mut row.refunds], [ruled]);
+                }
+            }
+        }
+        Err(ChainError::Refused("a report has at most a million orders and rows; choose fewer days".into()))
+    }
+
+    /// Returns the rows as a CSV file for spreadsheets, with amounts in POINT.
+    ///
+    /// # Errors
+    ///
+    /// Only if memory is exhausted.
+    pub fn csv(&self) -> std::io::Result<Vec<u8>> {
+        let mut out = spreadsheet();
+        out.write_record(["day", "sku", "name", "quantity", "returned", "sales", "refunds"])?;
+        for SalesRow { day, sku, name, quantity, returned, sales, refunds } in &self.rows {
+            let [sales, refunds] = [sales, refunds].map(|units| show_amount(*units, POINT_DECIMALS));
+            out.write_record([
+                day.clone(),
+                inert(sku),
+                inert(name),
+                quantity.to_string(),
+                returned.to_string(),
+                sales,
+                refunds,
+            ])?;
+        }
+        out.into_inner().map_err(csv::IntoInnerError::into_error)
+    }
+}
