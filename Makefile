@@ -25,7 +25,8 @@ PEERS   := $(if $(filter peers batches gateway,$(BENCH)),peers)
 TOOLS   := $(CURDIR)/target/tools
 # Directory of input files for `make test-real`.
 DATA    ?=
-# invoices.csv of the Online Retail data set, which `make test-real` imports if it exists; see docs/testing.md.
+# invoices.csv of the Online Retail data set. If it exists, `make test-real` imports it, and replays the first month of
+# the files next to it in the mall. `make soak` replays the year. See docs/testing.md.
 INVOICES ?= $(wildcard $(DATA)/../retail/invoices.csv)
 # Earlier releases for `make soak`: OLD for mixed-version tests, FIRST for migration tests.
 OLD     ?= 11ddd0a
@@ -54,7 +55,7 @@ test: tools check ## Run lints, unit tests, a short simulation and the main clus
 	$(RUN) test
 
 test-all: test-tools test ## Run `make test`, then the tests that need external programs or root
-	$(TOOLS)/s3/bin/ruff check --no-cache tests/s3 tests/sdk client/python
+	$(TOOLS)/s3/bin/ruff check --no-cache tests/s3 tests/sdk tests/retail client/python
 	cd client/python && $(TOOLS)/python/bin/mypy --cache-dir $(TOOLS)/mypy src
 	client/js/node_modules/.bin/tsc --noEmit -p client/js
 	client/js/node_modules/.bin/eslint -c client/js/eslint.config.js client/js tests/sdk tests/browser/*.mjs
@@ -66,7 +67,7 @@ test-real: tools $(if $(INVOICES),sdk-tools) ## Upload, download and verify your
 	WMALL_BIN=$(BIN) WMALL_DATA=$(abspath $(DATA)) \
 	  $(CARGO) test $(PROFILE) --workspace --test real_data -- --ignored --nocapture
 	$(if $(INVOICES),WMALL_BIN=$(BIN) WMALL_INVOICES=$(abspath $(INVOICES)) \
-	  $(CARGO) test $(PROFILE) --workspace --test chain -- --ignored --nocapture a_real_year)
+	  $(CARGO) test $(PROFILE) --workspace --test chain -- --ignored --nocapture a_real_)
 
 test-deploy: deploy-tools ## Test the Debian package, containers, Helm chart and scripts (needs root)
 	@# Reuses the test binary. `make dist` builds the release binary.
@@ -113,7 +114,7 @@ bench: tools $(PEERS) ## Run benchmarks and their baselines; results are in docs
 	  $(CARGO) run --release -p wmall-benches $(if $(filter peers batches gateway ranges state,$(BENCH)),--features peers) -- $(BENCH)
 
 bench-chain: ## Run all ledger and archive benchmarks at all sizes (about 40 minutes, 11 GiB of memory)
-	for name in ledger transfers points equity explorer opaque state archive recovery snapshots; do $(MAKE) bench BENCH=$$name; done
+	for name in ledger transfers points equity mall explorer opaque state archive recovery snapshots; do $(MAKE) bench BENCH=$$name; done
 	for name in state snapshots; do WMALL_LEAVES=10000000 $(MAKE) bench BENCH=$$name; done
 	WMALL_VALIDATORS=7 WMALL_TRANSACTIONS=20000 $(MAKE) bench BENCH=ledger
 	WMALL_VALIDATORS=21 WMALL_TRANSACTIONS=4000 $(MAKE) bench BENCH=ledger
@@ -139,6 +140,8 @@ soak: test-tools vectors ## Run the long tests and cluster test variants; result
 	WMALL_KILLS=$(ROUNDS) $(RUN) test '^chain::acknowledged'
 	WMALL_HISTORIES=$(HISTORIES) WMALL_ROUNDS=$(ROUNDS) WMALL_LEDGERS=35000 WMALL_MESSAGES=3000000 \
 	  $(RUN) test '^wmall_(state|chain|chain_runtime)$$|^rbft::any_message'
+	$(if $(INVOICES),WMALL_BIN=$(BIN) WMALL_INVOICES=$(abspath $(INVOICES)) WMALL_UNTIL=2012 \
+	  $(CARGO) test $(PROFILE) --workspace --test chain -- --ignored --nocapture retail::)
 	rm -f target/soak.txt
 	WMALL_SEEDS=$(SEEDS) WMALL_FROM=$(FROM) WMALL_SUMMARY=$(CURDIR)/target/soak.txt $(RUN) test '^rbft::no_seed'
 	cat target/soak.txt

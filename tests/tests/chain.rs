@@ -13,12 +13,16 @@ mod explorer;
 mod full_disk;
 #[path = "chain/load.rs"]
 mod load;
+#[path = "chain/mall.rs"]
+mod mall;
 #[path = "chain/payments.rs"]
 mod payments;
 #[path = "chain/points.rs"]
 mod points;
 #[path = "chain/protocol.rs"]
 mod protocol;
+#[path = "chain/retail.rs"]
+mod retail;
 #[path = "chain/sdk.rs"]
 mod sdk;
 #[path = "chain/till.rs"]

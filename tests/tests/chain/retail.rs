@@ -1,0 +1,241 @@
+//! Replays the Online Retail data in the mall, as a catalogue, orders and returns. docs/testing.md has the rules.
+
+use std::collections::BTreeMap;
+use std::process::Command;
+
+use futures_util::{StreamExt, stream};
+use serde_json::json;
+use wmall_chain_runtime::mall::{Act, Event, Purchase, Step, Units};
+use wmall_chain_runtime::settlement::Statement;
+use wmall_chain_runtime::{assets, explain};
+use wmall_ledger::{AccountId, Body, Receipt, Unsigned};
+
+use super::assets::{User, decide};
+use super::points::{up_with_merchants, words};
+use super::*;
+
+const NOT_GOODS: [&str; 11] =
+    ["POST", "DOT", "C2", "M", "m", "D", "S", "B", "BANK CHARGES", "AMAZONFEE", "CRUK"];
+const CONCURRENT: usize = 48;
+
+/// An invoice, with the units that later cancellations return.
+struct Sale {
+    invoice: String,
+    /// The customer's number, or for a guest the invoice's.
+    buyer: String,
+    lines: Vec<Units>,
+    total: u64,
+    returns: Vec<Units>,
+}
+
+impl Sale {
+    fn left(&self, sku: &str) -> u32 {
+        let sum =
+            |all: &[Units]| all.iter().filter(|line| line.sku == sku).map(|line| line.quantity).sum::<u32>();
+        sum(&self.lines) - sum(&self.returns)
+    }
+
+    fn key(&self) -> KeyFile {
+        KeyFile::of_seed(blake3::hash(self.buyer.as_bytes()).into())
+    }
+}
+
+/// Whether the shop takes a step, and the step for each sale.
+type Phase<'a> = (bool, &'a dyn Fn(&Sale) -> Option<Step>);
+
+fn output_of(command: &mut Command) -> String {
+    let output = command.output().unwrap();
+    assert!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8(output.stdout).unwrap()
+}
+
+/// A product is sold at several prices, each of which becomes a variant with the SKU `CODE@PRICE`.
+fn read_sales(lines: &Path, until: &str) -> Vec<Sale> {
+    let (mut sales, mut of_buyer) = (Vec::<Sale>::new(), BTreeMap::<String, Vec<usize>>::new());
+    for row in output_of(Command::new("gzip").arg("-dc").arg(lines)).lines().skip(1) {
+        let [invoice, time, customer, code, quantity, price] = Vec::from_iter(row.split(','))[..] else {
+            panic!("{row}")
+        };
+        let (quantity, price): (i64, i64) = (quantity.parse().unwrap(), price.parse().unwrap());
+        if time >= until || NOT_GOODS.contains(&code) || price <= 0 {
+            continue;
+        }
+        let units = Units { sku: format!("{code}@{price}"), quantity: quantity.unsigned_abs() as u32 };
+        let buyer = if customer.is_empty() { format!("guest {invoice}.") } else { customer.into() };
+        let own = of_buyer.entry(buyer.clone()).or_default();
+        if quantity < 0 {
+            if let Some(at) = own.iter().rfind(|at| sales[**at].left(&units.sku) >= units.quantity) {
+                sales[*at].returns.push(units);
+            }
+            continue;
+        }
+        let at = own.iter().copied().find(|at| sales[*at].invoice == invoice).unwrap_or_else(|| {
+            own.push(sales.len());
+            sales.push(Sale {
+                invoice: invoice.into(),
+                buyer,
+                lines: Vec::new(),
+                total: 0,
+                returns: Vec::new(),
+            });
+            sales.len() - 1
+        });
+        sales[at].total += 10 * (quantity * price) as u64;
+        sales[at].lines.push(units);
+    }
+    sales
+}
+
+/// Returns a catalogue that has exactly the ordered units in stock.
+fn catalogue(sales: &[Sale], products: &Path) -> String {
+    let (products, mut stock) = (std::fs::read_to_string(products).unwrap(), BTreeMap::<&str, u32>::new());
+    let names = BTreeMap::from_iter(products.lines().filter_map(|row| row.split_once(',')));
+    sales
+        .iter()
+        .flat_map(|sale| &sale.lines)
+        .for_each(|line| *stock.entry(&line.sku).or_default() += line.quantity);
+    let rows = stock.into_iter().map(|(sku, units)| {
+        let (code, price) = sku.split_once('@').unwrap();
+        let price = wmall_chain_api::show_amount(price.parse().unwrap(), 3);
+        format!("{sku},{code},{},Range {code:.2},{price},{units}\n", names.get(code).unwrap_or(&code))
+    });
+    ["sku,product,name,category,price,stock\n".to_string()].into_iter().chain(rows).collect()
+}
+
+/// Sends transactions concurrently, and keeps each account's nonce.
+struct Sender {
+    chain: ChainClient,
+    nonces: BTreeMap<AccountId, u64>,
+}
+
+impl Sender {
+    /// Returns the receipts in order. Every transaction must succeed.
+    async fn send(&mut self, all: impl Iterator<Item = (KeyFile, Body)>) -> Vec<Receipt> {
+        let Self { chain, nonces } = self;
+        let signed = all.map(|(key, body)| {
+            let nonce = nonces.entry(key.account()).or_default();
+            let until_ms = wmall_runtime::clock::now_ms() + 600_000;
+            let unsigned = Unsigned::new(
+                &chain.genesis().id(),
+                key.account(),
+                std::mem::replace(nonce, *nonce + 1),
+                until_ms,
+                body,
+            );
+            // The command line never picks the last lane, so its nonces start at 0.
+            key.sign(Unsigned { lane: 15, ..unsigned })
+        });
+        let sent =
+            stream::iter(signed).map(async |transaction| chain.send(&transaction).await.unwrap().receipt);
+        sent.buffered(CONCURRENT)
+            .inspect(|receipt| assert_eq!(receipt.code, 0, "{}", explain(receipt.code)))
+            .collect()
+            .await
+    }
+}
+
+async fn replay(cluster: &Cluster, sales: &[Sale], [shop, gateway]: [KeyFile; 2]) {
+    let mut sender = Sender { chain: client(cluster), nonces: BTreeMap::new() };
+    let asset = sender.chain.asset_by_symbol("POINT").await.unwrap().id;
+    let funds = sales.chunks(256).map(|some| {
+        let outputs = some.iter().map(|sale| (sale.key().account(), sale.total)).collect();
+        (gateway.clone(), assets::Act::Transfer { asset, outputs }.body())
+    });
+    sender.send(funds).await;
+    let orders = sales.iter().map(|sale| {
+        let purchase = Purchase {
+            merchant: shop.account(),
+            lines: sale.lines.clone(),
+            max_total: sale.total,
+            min_return_days: 7,
+            convert: Vec::new(),
+            address: None,
+            referrer: sale.buyer.ends_with('0').then(|| gateway.account()),
+            reference: sale.invoice.clone(),
+        };
+        (sale.key(), Act::Place(purchase.into()).body())
+    });
+    let numbers =
+        Vec::from_iter(sender.send(orders).await.iter().map(|receipt| Event::order_in(receipt).unwrap().0));
+    let is_returned = |sale: &Sale| !sale.returns.is_empty();
+    let is_kept = |sale: &Sale| sale.lines.iter().any(|line| sale.left(&line.sku) > 0);
+    let phases: [Phase<'_>; 6] = [
+        (true, &|_| Some(Step::Accept)),
+        (true, &|_| Some(Step::Ship { tracking: String::new() })),
+        (false, &|sale| is_returned(sale).then_some(Step::Receive)),
+        (false, &|sale| {
+            is_returned(sale).then(|| Step::Return { lines: sale.returns.clone(), reason: String::new() })
+        }),
+        (true, &|sale| is_returned(sale).then_some(Step::Refund { restock: true })),
+        (false, &|sale| is_kept(sale).then_some(Step::Close)),
+    ];
+    for (is_of_shop, step) in phases {
+        let steps = sales.iter().zip(&numbers).filter_map(|(sale, order)| {
+            let body = Act::Update { order: *order, step: step(sale)? }.body();
+            Some((if is_of_shop { shop.clone() } else { sale.key() }, body))
+        });
+        sender.send(steps).await;
+    }
+}
+
+/// Returns the sum of each kind of line over the shop's statements, once the open one has closed.
+async fn stated(cluster: &Cluster, merchant: AccountId) -> BTreeMap<String, u64> {
+    let (chain, mut sums) = (client(cluster), BTreeMap::new());
+    let period = || cluster.json(&["settlement", "show", "TEA"])["period"].as_u64().unwrap() as u32;
+    let last = period() + 1;
+    wait_until("the last statement has closed", LONG, || period() > last);
+    let member = chain.member(&merchant).await.unwrap();
+    for number in 1..=last {
+        let (Statement { period, .. }, _) =
+            chain.statement_proof(&member, number).await.unwrap().verify(chain.genesis()).unwrap();
+        period.lines.iter().for_each(|line| {
+            *sums.entry(json!(line.kind).as_str().unwrap().into()).or_default() += line.units
+        });
+    }
+    sums.remove("deposit");
+    sums
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the Online Retail data; `make test-real` runs it"]
+async fn a_real_shop_is_replayed_and_its_statements_match() {
+    let invoices = PathBuf::from(std::env::var("WMALL_INVOICES").expect("WMALL_INVOICES names invoices.csv"));
+    let (lines, until) =
+        (invoices.with_file_name("lines.csv.gz"), std::env::var("WMALL_UNTIL").unwrap_or("2011".into()));
+    let script = wmall_tests::repository().join("tests/retail/totals.py");
+    let expected: Value =
+        serde_json::from_str(&output_of(Command::new("python3").arg(script).arg(&lines).arg(&until)))
+            .unwrap();
+    let sales = read_sales(&lines, &until);
+    println!("{expected}");
+
+    let cluster = &up_with_merchants(&["1", "--settlement-period", "10s"]);
+    let [shop, gateway] = ["merchant-1", "gateway"].map(|name| User::of_devnet(cluster, name));
+    decide(
+        cluster,
+        &words("parameters --set reserve.max_deposit=200000000000 --set reserve.daily_limit=300000000000"),
+    );
+    decide(cluster, &["seats"]);
+    wait_for(cluster, "the parameters are in force", |status| status["epoch"] == 1);
+    gateway.sends(
+        cluster,
+        &words(&format!("reserve attest {} --amount 20000000 --reference all", gateway.address)),
+    );
+    shop.sends(cluster, &words("mall open --referral 5 --earn 1"));
+    let file = cluster
+        .write("catalogue.csv", catalogue(&sales, &invoices.with_file_name("products.csv")).as_bytes());
+    println!("{}", cluster.json(&["mall", "import", &file, "--key", &shop.key]));
+
+    replay(cluster, &sales, [&shop, &gateway].map(|user| KeyFile::load(user.key.as_ref()).unwrap())).await;
+    assert_eq!(json!(stated(cluster, shop.id()).await), expected["lines"]);
+    let report = cluster.json(&words("mall sales TEA --by day"));
+    assert_eq!(
+        (&report["orders"], report["refunds"].as_str().unwrap()),
+        (&expected["orders"], expected["lines"]["returns"].to_string().as_str())
+    );
+    let chain = client(cluster);
+    assert_eq!(json!(chain.asset_by_symbol("TEA").await.unwrap().asset.supply), expected["points"]);
+    let variants = chain.catalogue(shop.id()).await.unwrap().into_iter().flat_map(|offer| offer.variants);
+    let in_stock: u64 = variants.map(|variant| variant.available * variant.price).sum();
+    assert_eq!(json!(in_stock), expected["lines"]["returns"], "only returned goods are left");
+}
