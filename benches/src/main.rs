@@ -12,6 +12,7 @@ mod child;
 mod consensus;
 mod disk;
 mod equity;
+mod escrow;
 mod execution;
 mod explorer;
 mod files;
@@ -33,6 +34,7 @@ mod records;
 mod recovery;
 mod report;
 mod scale;
+mod search;
 mod simulated;
 mod small;
 mod snapshots;
@@ -76,8 +78,8 @@ impl Selection {
         match self.0.as_deref() {
             Some("records") => options.settings.max_bytes = records::DISK_BYTES,
             Some("striped") => options.data = 6,
-            Some("ledger" | "opaque" | "transfers" | "points") => {
-                options.settings.merchants = if self.is("points") { 4 } else { 0 };
+            Some("ledger" | "opaque" | "transfers" | "points" | "mall") => {
+                options.settings.merchants = if self.is("points") || self.is("mall") { 4 } else { 0 };
                 options.validators = env_or("WMALL_VALIDATORS", 4) as u32;
                 options.settings.segment_blocks = 0;
                 // Match the validators that `wmall chain init` creates.
@@ -315,6 +317,10 @@ fn measure_long(
     if which.is("points") {
         runtime.block_on(points::run(devnet, (folder, binary), report))?;
         statements::run(report)?;
+    }
+    if which.is("mall") {
+        escrow::run(report)?;
+        runtime.block_on(search::run(devnet, report))?;
     }
     if which.is("transfers") {
         runtime.block_on(transfers::run((devnet, which.cluster()), (folder, binary), report))?;

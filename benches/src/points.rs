@@ -37,25 +37,25 @@ fn award(reference: String, to: AccountId, units: u64) -> Entry {
     Entry { reference, change: Change::Award { customer: Customer::Account(to), units } }
 }
 
+/// Sends up to 50 transactions of one key concurrently, and checks that they succeed.
+pub(crate) async fn send_all(client: &ChainClient, key: &KeyFile, bodies: &[Body]) -> Result<()> {
+    for some in bodies.chunks(50) {
+        let first = client.sign(key, some[0].clone()).await?.unsigned;
+        let send = async |(nonce, body): (u64, &Body)| {
+            client
+                .send(&key.sign(wmall_ledger::Unsigned { nonce, body: body.clone(), ..first.clone() }))
+                .await
+        };
+        let done = futures_util::future::try_join_all((first.nonce..).zip(some).map(send)).await?;
+        ensure!(done.iter().all(|proven| proven.receipt.code == 0), "a transaction of the setup failed");
+    }
+    Ok(())
+}
+
 impl Shops<'_> {
     async fn supply(&self, merchant: usize) -> Result<u64> {
         let asset = self.client.points(&self.merchants[merchant].account()).await?.asset;
         Ok(self.client.asset(asset).await?.asset.supply)
-    }
-
-    /// Sends up to 50 transactions of one key concurrently, and checks that they succeed.
-    async fn send(&self, key: &KeyFile, bodies: &[Body]) -> Result<()> {
-        for some in bodies.chunks(50) {
-            let first = self.client.sign(key, some[0].clone()).await?.unsigned;
-            let send = async |(nonce, body): (u64, &Body)| {
-                self.client
-                    .send(&key.sign(wmall_ledger::Unsigned { nonce, body: body.clone(), ..first.clone() }))
-                    .await
-            };
-            let done = futures_util::future::try_join_all((first.nonce..).zip(some).map(send)).await?;
-            ensure!(done.iter().all(|proven| proven.receipt.code == 0), "a transaction of the setup failed");
-        }
-        Ok(())
     }
 
     /// Returns new keys that each have enough TEA for their transactions.
@@ -104,7 +104,7 @@ impl Shops<'_> {
                 .body()
         };
         for (shop, own) in staff() {
-            self.send(shop, &Vec::from_iter(own.iter().map(hire))).await?;
+            send_all(&self.client, shop, &Vec::from_iter(own.iter().map(hire))).await?;
         }
         let before = self.supply(3).await?;
         let awards = self.rate(&tills, |till, nonce| {
@@ -114,7 +114,8 @@ impl Shops<'_> {
         let awards = awards.await?;
         ensure!(self.supply(3).await? - before > self.count as u64 / 5, "the awards failed");
         for (shop, own) in staff() {
-            self.send(
+            send_all(
+                &self.client,
                 shop,
                 &Vec::from_iter(
                     own.iter().map(|till| members::Act::Dismiss { account: till.account() }.body()),

@@ -220,8 +220,8 @@ impl<'a, const N: usize> Rows<'a, N> {
     pub(crate) fn next(&mut self) -> Result<Option<(u64, [String; N])>, TillError> {
         while self.advance()? {
             let (fields, line) = (fields(&self.record), self.line);
-            let is_comment =
-                self.record.len() == 1 && fields.first().is_some_and(|first| first.starts_with('#'));
+            let is_comment = self.record.len() == 1
+                && fields.first().is_some_and(|first| first.starts_with('#') || first.starts_with("```"));
             let is_header = self
                 .at
                 .iter()

@@ -1,9 +1,9 @@
 //! The search index: for each term, the products that have it, best rated first.
 //!
-//! All lists have the same order, so a search intersects them by seeking, and stops once it has a page. Its cost
-//! depends on how often the terms occur together, and not on the size of the catalogue.
+//! All lists have the same order, so a search intersects them by seeking, and stops once it has a page. Only a
+//! search with less than a page of results reads a list to its end.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 
 use bincode::{Decode, Encode};
 use schemars::JsonSchema;
@@ -23,6 +23,8 @@ pub(super) const BY_SIZE: Table<Position, u64> = Table::new(MALL_MODULE, "catego
 
 /// Maximum number of a product's words that are indexed.
 const MAX_WORDS: usize = 24;
+/// Number of entries per read of the index. Neighbouring entries share a page of the state, so they cost little.
+const READ_AHEAD: usize = 64;
 
 /// A category of the storefront.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
@@ -91,26 +93,48 @@ pub(super) fn save(context: &mut Context<'_, '_>, product: &Product) {
     context.put(&PRODUCTS, &at, product);
 }
 
+/// The part of one term's list that a search has read ahead.
+pub(super) struct Postings {
+    term: u64,
+    ranks: VecDeque<u64>,
+    /// Whether the list ends with `ranks`.
+    is_complete: bool,
+}
+
+impl Postings {
+    pub(super) fn of(term: u64) -> Self {
+        Self { term, ranks: VecDeque::new(), is_complete: false }
+    }
+}
+
 /// Finds the products that have all of some terms, in order of rank.
 pub(super) struct Matches<'a> {
     pub(super) state: Reader<'a>,
-    pub(super) terms: Vec<u64>,
+    pub(super) lists: Vec<Postings>,
     /// The rank at which the search continues, or `None` at the end.
     pub(super) from: Option<u64>,
-    /// The number of seeks that the search may still make.
-    pub(super) seeks: usize,
+    /// The number of reads that the search may still make.
+    pub(super) reads: usize,
 }
 
 impl Matches<'_> {
-    /// Returns the id of the next product, or `None` at the end and when the seeks are used up.
+    /// Returns the id of the next product, or `None` at the end and when the reads are used up.
     pub(super) fn next_product(&mut self) -> Result<Option<u32>, StateError> {
-        let mut agreeing = 0usize;
-        for term in self.terms.iter().cycle() {
-            let Some((from, seeks)) = self.from.zip(self.seeks.checked_sub(1)) else { break };
-            let found = self.state.scan(&INDEX, key(*term, from)..=key(*term, u64::MAX), 1)?.pop();
-            (self.from, self.seeks) = (found.map(|(Position(key), ())| key as u64), seeks);
+        let (mut agreeing, count) = (0usize, self.lists.len());
+        for at in (0..count).cycle() {
+            let Some((from, list)) = self.from.zip(self.lists.get_mut(at)).filter(|_| self.reads > 0) else {
+                break;
+            };
+            list.ranks.drain(..list.ranks.partition_point(|rank| *rank < from));
+            if list.ranks.is_empty() && !list.is_complete {
+                let found =
+                    self.state.scan(&INDEX, key(list.term, from)..=key(list.term, u64::MAX), READ_AHEAD)?;
+                (list.is_complete, self.reads) = (found.len() < READ_AHEAD, self.reads.saturating_sub(1));
+                list.ranks.extend(found.into_iter().map(|(Position(key), ())| key as u64));
+            }
+            self.from = list.ranks.front().copied();
             agreeing = if self.from == Some(from) { agreeing.saturating_add(1) } else { 1 };
-            if let Some(rank) = self.from.filter(|_| agreeing == self.terms.len()) {
+            if let Some(rank) = self.from.filter(|_| agreeing == count) {
                 self.from = rank.checked_add(1);
                 return Ok(Some(rank as u32));
             }

@@ -14,7 +14,7 @@ use super::order::{
 use super::reports::{self, Group, Report};
 use super::rules::{MAX_LINES, PAGE_SIZE};
 use super::state::{CATALOGUES, SHOPS, Shop};
-use super::storefront::{self, Offer, OfferedVariant, Results, Search};
+use super::storefront::{self, Offer, OfferedVariant, Results, Search, Shelf};
 use crate::audience::Audience;
 use crate::members::MEMBERS;
 use crate::module::page;
@@ -165,7 +165,7 @@ impl Query {
         let below = |before: Option<u64>| [before.map_or(MAX_NUMBER, |before| before.saturating_sub(1)), 0];
         Ok(match self {
             Self::Shop(merchant) => Response::Shop(state.get(&SHOPS, &merchant)?),
-            Self::Product { id, at_ms } => Response::Product(storefront::offer(state, id, at_ms, false)?),
+            Self::Product { id, at_ms } => Response::Product(Shelf::new(state, at_ms).offer(id, false)?),
             Self::Variants { merchant, skus } => {
                 let all = skus
                     .into_iter()
@@ -180,8 +180,8 @@ impl Query {
             }
             Self::Catalogue { merchant, from, at_ms } => {
                 let ids = page(state, &CATALOGUES, positions(member(merchant)?, from.into()), PAGE)?;
-                let all =
-                    ids.into_iter().filter_map(|id| storefront::offer(state, id, at_ms, true).transpose());
+                let mut shelf = Shelf::new(state, at_ms);
+                let all = ids.into_iter().filter_map(|id| shelf.offer(id, true).transpose());
                 Response::Offers(all.collect::<Result<_, _>>()?)
             }
             Self::Order { id, party } => {

@@ -1,6 +1,8 @@
 //! The public queries: products with their variants, search, banners and categories.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -8,7 +10,7 @@ use wmall_ledger::json::{Decimal, MaybeDecimal};
 use wmall_ledger::{AccountId, Position, Reader, StateError};
 
 use super::act::Target;
-use super::index::{BY_SIZE, CATEGORIES, Category, Matches, shop_term};
+use super::index::{BY_SIZE, CATEGORIES, Category, Matches, Postings, shop_term};
 use super::rules::PAGE_SIZE;
 use super::state::{ITEMS, Item, PRODUCTS, Product, Ratings, Stock};
 use super::words::{category_term, word_term, words};
@@ -18,8 +20,8 @@ use crate::module::page;
 /// Maximum length of a search in characters, and the number of its words that count.
 const MAX_TEXT: usize = 256;
 const MAX_WORDS: usize = 8;
-/// Maximum number of seeks in the index per response.
-const MAX_SEEKS: usize = 4096;
+/// Maximum number of reads of the index and of skipped products per response.
+const MAX_READS: usize = 1024;
 /// Maximum number of categories in a response.
 const CATEGORIES_SHOWN: usize = 100;
 
@@ -110,20 +112,29 @@ pub(super) fn variant(
     }))
 }
 
-pub(super) fn offer(
-    state: Reader<'_>,
-    id: u32,
+/// Reads products, and checks each shop only once.
+pub(super) struct Shelf<'a> {
+    state: Reader<'a>,
     at_ms: u64,
-    with_stock: bool,
-) -> Result<Option<Offer>, StateError> {
-    let Some(product) = state.get(&PRODUCTS, &Position(id.into()))? else { return Ok(None) };
-    let variants = product
-        .skus
-        .iter()
-        .filter_map(|sku| variant(state, (product.merchant, sku.clone()), with_stock).transpose());
-    let variants = variants.collect::<Result<Vec<_>, _>>()?;
-    let is_for_sale = !variants.is_empty() && shops::is_trading(state, &product.merchant, at_ms)?;
-    Ok(Some(Offer { product, variants, is_for_sale, bid: None }))
+    is_trading: BTreeMap<AccountId, bool>,
+}
+
+impl<'a> Shelf<'a> {
+    pub(super) fn new(state: Reader<'a>, at_ms: u64) -> Self {
+        Self { state, at_ms, is_trading: BTreeMap::new() }
+    }
+
+    pub(super) fn offer(&mut self, id: u32, with_stock: bool) -> Result<Option<Offer>, StateError> {
+        let Some(product) = self.state.get(&PRODUCTS, &Position(id.into()))? else { return Ok(None) };
+        let keys = product.skus.iter().map(|sku| (product.merchant, sku.clone()));
+        let variants = keys.filter_map(|key| variant(self.state, key, with_stock).transpose());
+        let variants = variants.collect::<Result<Vec<_>, _>>()?;
+        let is_trading = match self.is_trading.entry(product.merchant) {
+            Entry::Occupied(known) => *known.get(),
+            Entry::Vacant(new) => *new.insert(shops::is_trading(self.state, &product.merchant, self.at_ms)?),
+        };
+        Ok(Some(Offer { is_for_sale: is_trading && !variants.is_empty(), product, variants, bid: None }))
+    }
 }
 
 /// Returns the products for sale that advertise on these targets, each with its highest bid, highest bid first.
@@ -135,10 +146,10 @@ pub(super) fn advertised(
     let mut bids =
         targets.iter().map(|target| ads::winners(state, target)).collect::<Result<Vec<_>, _>>()?.concat();
     bids.sort_by_key(|bid| Reverse(bid.units));
-    let mut offers = Vec::<Offer>::new();
+    let (mut offers, mut shelf) = (Vec::<Offer>::new(), Shelf::new(state, at_ms));
     for bid in bids {
         let is_new = offers.iter().all(|known| known.product.id != bid.product);
-        let found = offer(state, bid.product, at_ms, false)?.filter(|offer| is_new && offer.is_for_sale);
+        let found = shelf.offer(bid.product, false)?.filter(|offer| is_new && offer.is_for_sale);
         offers.extend(found.map(|offer| Offer { bid: Some(bid.units), ..offer }));
     }
     Ok(offers)
@@ -164,13 +175,13 @@ pub(super) fn search(state: Reader<'_>, search: &Search) -> Result<Results, Stat
     offers.truncate(PAGE_SIZE / 2);
     let paid = Vec::from_iter(offers.iter().map(|offer| offer.product.id));
     offers.retain(|_| search.from.is_none());
-    let mut matches = Matches { state, terms, from: search.from.or(Some(0)), seeks: MAX_SEEKS };
+    let lists = terms.into_iter().map(Postings::of).collect();
+    let mut matches = Matches { state, lists, from: search.from.or(Some(0)), reads: MAX_READS };
+    let mut shelf = Shelf::new(state, search.at_ms);
     while let Some(id) = matches.next_product()? {
-        let Some(found) =
-            offer(state, id, search.at_ms, false)?.filter(|offer| offer.is_for_sale && !paid.contains(&id))
+        let Some(found) = shelf.offer(id, false)?.filter(|offer| offer.is_for_sale && !paid.contains(&id))
         else {
-            // Reading a product costs about as much as this many seeks.
-            matches.seeks = matches.seeks.saturating_sub(4);
+            matches.reads = matches.reads.saturating_sub(1);
             continue;
         };
         if offers.len() == PAGE_SIZE {

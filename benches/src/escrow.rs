@@ -1,0 +1,98 @@
+//! Closes 100,000 orders of the mall that fall due at the same time, in blocks that also carry transfers. Only
+//! execution is measured: the state is in memory, and nothing is signed.
+
+use anyhow::{Result, ensure};
+use wmall_chain_runtime::mall::{Act, Purchase, Step, Units};
+use wmall_chain_runtime::members::Role;
+use wmall_chain_runtime::{assets, members, reserve, settlement};
+use wmall_ledger::{AccountId, AssetId, Body};
+use wmall_rbft::PublicKey;
+
+use crate::execution::Ledger;
+use crate::median;
+use crate::report::Report;
+use crate::search::{listing, terms};
+use crate::state::key;
+
+const ORDERS: u64 = 100_000;
+/// Number of buyers, each of which sends one transfer per block.
+const BUYERS: u64 = 1000;
+/// Lines per order: the median of the retail data.
+const LINES: u64 = 15;
+/// Transactions per block while the orders are prepared.
+const BLOCK: usize = 200;
+const FUNDS: u64 = 200_000;
+const STAKE: u64 = 10_000_000;
+const RETURN_PERIOD_MS: u64 = 7 * 86_400_000;
+
+/// Returns a ledger whose orders were all received at the same time.
+fn with_received_orders() -> Result<Ledger> {
+    let ((mut ledger, council), gateway, shop) = (Ledger::new()?, key(BUYERS), key(BUYERS + 1));
+    let merchant = AccountId::of(&shop);
+    let admit = |key: &PublicKey, role| {
+        let account = AccountId::of(key);
+        members::Act::Admit { account, name: "shop".into(), roles: vec![role], deposit: 0 }.body()
+    };
+    let fund = |number: u64, units| {
+        let to = AccountId::of(&key(number));
+        (gateway, reserve::Act::Attest { to, units, reference: number.to_string() }.body())
+    };
+    let mut actions: Vec<(PublicKey, Body)> = vec![
+        (council, reserve::Act::Open { symbol: "POINT".into() }.body()),
+        (council, admit(&gateway, Role::Gateway)),
+        (council, admit(&shop, Role::Merchant)),
+    ];
+    actions.extend((0..BUYERS).map(|number| fund(number, FUNDS)).chain([fund(BUYERS + 1, 2 * STAKE)]));
+    actions
+        .push((shop, settlement::Act::Deposit { merchant, units: STAKE, reference: String::new() }.body()));
+    actions.push((shop, Act::Open(terms()).body()));
+    actions.push((shop, Act::List { merchant, products: (0..LINES).map(listing).collect() }.body()));
+    let purchase = Purchase {
+        merchant,
+        lines: (0..LINES).map(|number| Units { sku: format!("p{number}"), quantity: 1 }).collect(),
+        max_total: FUNDS,
+        min_return_days: 0,
+        convert: Vec::new(),
+        address: None,
+        referrer: Some(AccountId::of(&gateway)),
+        reference: String::new(),
+    };
+    let place = Act::Place(purchase.into()).body();
+    for order in 1..=ORDERS {
+        let (buyer, take) = (key(order % BUYERS), |step| Act::Update { order, step }.body());
+        actions.extend([
+            (buyer, place.clone()),
+            (shop, take(Step::Accept)),
+            (shop, take(Step::Ship { tracking: String::new() })),
+            (buyer, take(Step::Receive)),
+        ]);
+    }
+    actions.chunks(BLOCK).try_for_each(|actions| ledger.run(actions).map(drop))?;
+    Ok(ledger)
+}
+
+/// Runs the part of the `mall` benchmark that needs no cluster.
+pub(crate) fn run(report: &mut Report) -> Result<()> {
+    let mut ledger = with_received_orders()?;
+    let transfer = |number: u64| assets::Act::Transfer {
+        asset: AssetId(0),
+        outputs: vec![(AccountId::of(&key((number + 1) % BUYERS)), 1)],
+    };
+    let transfers = Vec::from_iter((0..BUYERS).map(|number| (key(number), transfer(number).body())));
+    let quiet = median((0..9).map(|_| Ok(ledger.run(&transfers)?.0)).collect::<Result<_>>()?);
+    ledger.now += RETURN_PERIOD_MS;
+    let (mut closed, mut times) = (0, Vec::new());
+    while closed < ORDERS as usize {
+        // This fails if a transfer is put off.
+        let (millis, count) = ledger.run(&transfers)?;
+        ensure!(count > 0, "only {closed} orders were closed");
+        closed += count;
+        times.push(millis);
+    }
+    let blocks = format!("{} blocks", times.len());
+    report.plain("closing 100,000 orders of 15 lines", &blocks, "each also ran 1,000 transfers");
+    let (slowest, busy) = (times.iter().copied().fold(0.0, f64::max), median(times));
+    let baseline = format!("slowest {slowest:.1} ms; without closings {quiet:.1} ms");
+    report.plain("same, execution time per block (p50)", &format!("{busy:.1} ms"), &baseline);
+    Ok(())
+}
