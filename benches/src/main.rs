@@ -17,6 +17,7 @@ mod execution;
 mod explorer;
 mod files;
 mod flood;
+mod grants;
 mod large;
 mod ledger;
 mod memory;
@@ -317,6 +318,9 @@ fn measure_long(
     if which.is("points") {
         runtime.block_on(points::run(devnet, (folder, binary), report))?;
         statements::run(report)?;
+    }
+    if which.is("grants") {
+        runtime.block_on(grants::run(devnet, (folder, binary), report))?;
     }
     if which.is("mall") {
         escrow::run(report)?;

@@ -12,6 +12,7 @@ use wmall_proto::{ChunkId, DiskId, ErrorCode, FileId, PoolId, RpcError};
 
 use crate::error::ClientError;
 use crate::get::Source;
+use crate::grants::Origin;
 use crate::store::{Client, ClientInner};
 use crate::verify::all_chunks;
 
@@ -58,7 +59,7 @@ impl ClientInner {
     async fn check_chunk(
         self: &Arc<Self>,
         pool: PoolId,
-        chunk: ChunkId,
+        chunk: (ChunkId, Origin),
         length: u32,
         ack: Ack,
     ) -> Result<(), RpcError> {
@@ -73,7 +74,15 @@ impl ClientInner {
     }
 
     /// Requests attestations from the disks that should hold a chunk, until enough have signed.
-    async fn promises(&self, pool: PoolId, chunk: ChunkId, length: u32, ack: Ack) -> Result<(), RpcError> {
+    async fn promises(
+        &self,
+        pool: PoolId,
+        (chunk, origin): (ChunkId, Origin),
+        length: u32,
+        ack: Ack,
+    ) -> Result<(), RpcError> {
+        // A missing grant says nothing about the disks.
+        self.pass(origin).await?;
         let topology = self.map.topology();
         let unknown = || RpcError::not_found(format!("pool number {} in this client's cluster map", pool.0));
         let (_, row) = topology.row_of(pool, &chunk).ok_or_else(unknown)?;
@@ -85,7 +94,7 @@ impl ClientInner {
             if slots.contains(&place.slot) {
                 continue;
             }
-            match self.attested(&topology, &place, pool, chunk, scheme.piece_length(length)).await {
+            match self.attested(&topology, &place, pool, (chunk, origin), scheme.piece_length(length)).await {
                 Ok(()) => {
                     signed.push(place.disk);
                     slots.push(place.slot);

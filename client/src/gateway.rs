@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use wmall_manifest::verify_slice;
+use wmall_manifest::{Manifest, verify_slice};
 use wmall_proto::access_key::{AccessKey, KeyGrant, KeyId, Secret};
 use wmall_proto::attributes::{Attributes, Multipart, Part};
 use wmall_proto::challenge::LEAF;
@@ -15,9 +15,10 @@ use wmall_proto::rpc::batch::{MAX_PIECE_BYTES, ResolvedObject};
 use wmall_proto::rpc::{
     DataRequest, MetadataRequest, NameCommand, Query, QueryReply, ReadRequest, Response, UserCommand,
 };
-use wmall_proto::{BucketName, ChunkId, NodeName, ObjectName, PoolId, UploadId};
+use wmall_proto::{BucketName, NodeName, ObjectName, PoolId, UploadId};
 
 use crate::error::ClientError;
+use crate::grants::{Origin, showing};
 use crate::store::{Client, unexpected};
 
 /// Timeout for reading one leaf. The caller then reads the whole chunk, with hedging.
@@ -173,8 +174,18 @@ impl Client {
         }
     }
 
-    /// Reads and verifies a whole chunk of `length` bytes, into a buffer of its own.
-    pub async fn read_chunk(&self, pool: PoolId, chunk: ChunkId, length: u32) -> Result<Bytes, ClientError> {
+    /// Reads and verifies a whole chunk of a file, into a buffer of its own.
+    ///
+    /// # Panics
+    ///
+    /// If the file has no chunk with this number.
+    pub async fn read_chunk(
+        &self,
+        pool: PoolId,
+        file: &Manifest,
+        number: usize,
+    ) -> Result<Bytes, ClientError> {
+        let (chunk, length) = (Origin::chunk(file, number), file.chunk_length(number));
         let parts = match length as usize <= MAX_PIECE_BYTES {
             true => self.inner.fetch_small(pool, chunk, length).await?,
             false => self.inner.fetch_chunk(pool, chunk, length).await?,
@@ -184,7 +195,9 @@ impl Client {
 
     /// Reads and verifies one 64 KiB leaf of a chunk. Makes a single attempt, and only in a replicated pool; after
     /// `None`, use [`Client::read_chunk`].
-    pub async fn read_leaf(&self, pool: PoolId, chunk: ChunkId, length: u32, leaf: u32) -> Option<Bytes> {
+    pub async fn read_leaf(&self, pool: PoolId, file: &Manifest, number: usize, leaf: u32) -> Option<Bytes> {
+        file.chunks().get(number)?;
+        let ((chunk, origin), length) = (Origin::chunk(file, number), file.chunk_length(number));
         let (map, offset) = (&self.inner.map, leaf.checked_mul(LEAF as u32)?);
         let topology = map.topology();
         let scheme = Some(topology.pools.get(&pool)?.pool.scheme).filter(|scheme| !scheme.is_striped())?;
@@ -198,7 +211,8 @@ impl Client {
             offset,
             length,
         });
-        match self.inner.endpoint.call(&slot.target, &read.into(), LEAF_TIMEOUT).await {
+        let read = showing(self.inner.pass(origin).await.ok()?, read);
+        match self.inner.endpoint.call(&slot.target, &read, LEAF_TIMEOUT).await {
             Ok(Response::Leaf(proof)) if verify_slice(&chunk.0, length, leaf, &proof) => {
                 Some(proof.bytes.into())
             }

@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use wmall_proto::grant::Pass;
 use wmall_proto::rpc::batch::{
     MAX_DATA_BYTES, MAX_DATA_ITEMS, MAX_METADATA_ITEMS, ResolvedObject, Write, Written,
 };
@@ -42,6 +43,7 @@ pub(crate) struct SmallRead {
     pub(crate) pool: PoolId,
     pub(crate) chunk: ChunkId,
     pub(crate) length: u32,
+    pub(crate) pass: Option<Pass>,
 }
 
 /// The outcome of sending a write in a batch.

@@ -17,6 +17,7 @@ use wmall_transport::{Endpoint, Identity, Members, Refused, RenewBy, Renewal};
 
 use crate::config::{CHAIN_ONLY, ClientConfig};
 use crate::error::ClientError;
+use crate::grants::Grants;
 use crate::map::TopologyCache;
 use crate::queues::Queues;
 use crate::running::Running;
@@ -68,7 +69,8 @@ const SHARED_TIMEOUT_WINDOW: Duration = Duration::from_secs(1);
 /// status, jobs, layout, events and redundancy grades, and opening dashboards. Any other user can read the
 /// cluster's status, pools and map, and otherwise needs scopes:
 ///
-/// - `read` on a bucket to list and download its objects, or on any bucket to download a file by id;
+/// - `read` on a bucket to list and download its objects, also by id. While the cluster does not enforce read grants,
+///   `read` on any bucket allows downloading any file by id;
 /// - `write` on a bucket to upload, remove and restore its objects;
 /// - `admin` on a bucket to purge its objects, change its rules or remove it;
 /// - a scope on all buckets to list buckets (`read`), to upload, unpin or repin unnamed files (`write`), and
@@ -89,6 +91,7 @@ pub(crate) struct ClientInner {
     pub(crate) acting_for: Option<Option<KeyId>>,
     pub(crate) timeout: Duration,
     pub(crate) queues: Queues,
+    pub(crate) grants: Grants,
     /// The current wait for the metadata nodes, if any.
     wait: Mutex<Option<Wait>>,
     buckets: Mutex<HashMap<BucketName, PoolId>>,
@@ -188,6 +191,7 @@ impl Client {
             queues: Queues::new(),
             tasks: Arc::new([renewal, looking].map(AbortOnDropHandle::new)),
             acting_for: None,
+            grants: Grants::new(identity.peer().role),
             running,
             endpoint,
             members,
@@ -210,6 +214,7 @@ impl Client {
             running: running.clone(),
             tasks: tasks.clone(),
             acting_for: Some(key),
+            grants: self.inner.grants.sibling(),
             timeout: *timeout,
             queues: Queues::new(),
             wait: Mutex::default(),
@@ -242,14 +247,18 @@ impl Client {
 }
 
 impl ClientInner {
-    /// Wraps a request in `ActFor` if this client acts for somebody else and the request depends on scopes.
+    /// Wraps a request in `ActFor` if this client acts for somebody else and the request depends on scopes. A lookup of
+    /// files also asks for their read grants.
     pub(crate) fn wrap<'a>(&self, request: &'a Request) -> Cow<'a, Request> {
-        match self.acting_for {
-            Some(key) if !Role::Gateway.may_call(request.kind()) => Cow::Owned(
-                MetadataRequest::ActFor { key, request: wmall_proto::codec::encode(request) }.into(),
-            ),
-            _ => Cow::Borrowed(request),
-        }
+        let wants_grants = self.grants.come_with(request);
+        let inner = match (self.acting_for, request) {
+            (Some(key), _) if !Role::Gateway.may_call(request.kind()) => {
+                MetadataRequest::ActFor { key, request: wmall_proto::codec::encode(request) }
+            }
+            (_, Request::Metadata(request)) if wants_grants => request.clone(),
+            _ => return Cow::Borrowed(request),
+        };
+        Cow::Owned(if wants_grants { Request::Granting(inner) } else { inner.into() })
     }
 
     fn waiting(&self) -> MutexGuard<'_, Option<Wait>> {
@@ -285,7 +294,7 @@ impl ClientInner {
         let continued = self.waiting().filter(|_| map_at.is_some()).map(|wait| Wait { map_at, ..wait });
         drop(ends_wait);
         *self.waiting() = continued;
-        answer
+        self.grants.receive(answer?)
     }
 
     /// Sends a command to the leader, retrying until the deadline. All attempts share one request id, so a
@@ -341,7 +350,7 @@ impl ClientInner {
         let request = MetadataRequest::Read { linearizable: false, query }.into();
         let left = self.deadline().saturating_duration_since(Instant::now());
         let _ends_wait = EndsWait(self);
-        match self.members.call_any(&self.wrap(&request), left).await? {
+        match self.grants.receive(self.members.call_any(&self.wrap(&request), left).await?)? {
             Response::Read(reply) => Ok(reply),
             _ => Err(unexpected()),
         }

@@ -16,6 +16,7 @@ use wmall_proto::{ChunkId, DiskId, ErrorCode, FileId, NodeName, PoolId, RpcError
 
 use crate::error::ClientError;
 use crate::get::{Source, Wanted};
+use crate::grants::{Origin, showing};
 use crate::map::SlotTarget;
 use crate::store::{Client, ClientInner, Progress, unexpected};
 
@@ -152,9 +153,14 @@ impl Client {
 
 /// Returns the id and length of each chunk of a file, followed by those of its manifest blocks, which are
 /// stored like any other chunk.
-pub(crate) fn all_chunks(manifest: &Manifest) -> impl Iterator<Item = (ChunkId, u32)> {
+pub(crate) fn all_chunks(manifest: &Manifest) -> impl Iterator<Item = ((ChunkId, Origin), u32)> {
     let chunks = manifest.chunks().iter().enumerate().map(|(i, &chunk)| (chunk, manifest.chunk_length(i)));
-    chunks.chain(manifest.blocks().into_iter().map(|block| (ChunkId::of(&block), block.len() as u32)))
+    let blocks = manifest.blocks().into_iter().map(|block| (ChunkId::of(&block), block.len() as u32));
+    let file = manifest.id();
+    chunks
+        .chain(blocks)
+        .zip(0..)
+        .map(move |((chunk, length), number)| ((chunk, Origin { file, number }), length))
 }
 
 impl ClientInner {
@@ -163,14 +169,14 @@ impl ClientInner {
     async fn verify_chunk(
         self: Arc<Self>,
         pool: PoolId,
-        chunk: ChunkId,
+        (chunk, origin): (ChunkId, Origin),
         length: u32,
         deep: bool,
     ) -> Result<VerifyReport, RpcError> {
         let mut view = self.chunk_view(pool, chunk).await?;
         for _ in 0..MAX_MOVES {
             let seen = self.map.topology().row_of(pool, &chunk).map(|(_, row)| row.version);
-            let report = self.verify_chunk_once(&view, pool, chunk, length, deep).await?;
+            let report = self.verify_chunk_once(&view, pool, (chunk, origin), length, deep).await?;
             if report.is_good() && report.is_complete() {
                 return Ok(report);
             }
@@ -181,14 +187,14 @@ impl ClientInner {
             }
             view = now;
         }
-        self.verify_chunk_once(&view, pool, chunk, length, deep).await
+        self.verify_chunk_once(&view, pool, (chunk, origin), length, deep).await
     }
 
     async fn verify_chunk_once(
         self: &Arc<Self>,
         view: &ChunkView,
         pool: PoolId,
-        chunk: ChunkId,
+        (chunk, origin): (ChunkId, Origin),
         length: u32,
         deep: bool,
     ) -> Result<VerifyReport, RpcError> {
@@ -209,15 +215,15 @@ impl ClientInner {
             // A shard without a recorded digest is compared with zeros, so it always fails.
             let digest = Some(view.digests.get(usize::from(slot)).copied().unwrap_or_default());
             if scheme.is_striped() {
-                Wanted { pool, chunk, slot: Some(slot), length: piece_length, digest }
+                Wanted { pool, chunk, slot: Some(slot), length: piece_length, digest, origin }
             } else {
-                Wanted::copy(pool, chunk, length)
+                Wanted::copy(pool, (chunk, origin), length)
             }
         };
         let live = |disk: DiskId| view.pieces.iter().any(|p| p.disk == disk && p.state == PieceState::Live);
         for slot in self.map.places(&topology, row, usize::from(chunk.0[31])) {
             if live(slot.disk) {
-                match self.attested(&topology, &slot, pool, chunk, piece_length).await {
+                match self.attested(&topology, &slot, pool, (chunk, origin), piece_length).await {
                     Ok(()) => report.pieces_attested += 1,
                     Err(error) => {
                         report.count(&error);
@@ -242,7 +248,7 @@ impl ClientInner {
         }
         // Valid shards only match their committed digests. Fetch the chunk to prove that they decode to it.
         let proven = report.pieces_good >= scheme.needed() as u64 && !scheme.is_striped();
-        let readable = proven || self.fetch_chunk(pool, chunk, length).await.is_ok();
+        let readable = proven || self.fetch_chunk(pool, (chunk, origin), length).await.is_ok();
         if !readable {
             report.unreadable = 1;
             report.troubles.push(trouble(None, "too few pieces are readable to recover the chunk".into()));
@@ -257,13 +263,16 @@ impl ClientInner {
         topology: &Topology,
         slot: &SlotTarget,
         pool: PoolId,
-        chunk: ChunkId,
+        (chunk, origin): (ChunkId, Origin),
         length: u32,
     ) -> Result<(), RpcError> {
         let nonce = wmall_base::random::bytes();
         let request = AttestRequest { disk: slot.disk, slot: slot.slot, pool, chunk, nonce };
-        let request = DataRequest::Attest(request).into();
-        let signed = match self.endpoint.call(&slot.target, &request, ATTEST_TIMEOUT).await? {
+        let attest = |pass| {
+            let request = showing(pass, DataRequest::Attest(request.clone()));
+            async move { self.endpoint.call(&slot.target, &request, ATTEST_TIMEOUT).await }
+        };
+        let signed = match self.with_pass(origin, attest).await? {
             Response::Attested(signed) => signed,
             _ => return Err(unexpected()),
         };

@@ -19,6 +19,7 @@ mod corrupt;
 mod disk;
 mod foreground;
 mod gauge;
+mod grant_keys;
 mod heartbeat;
 mod init;
 #[cfg(feature = "testing")]

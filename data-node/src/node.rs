@@ -1,6 +1,6 @@
 //! Assembles a data node and runs it until shutdown is requested.
 //!
-//! Tasks: the heartbeat loop, the reporter of bad pieces, certificate renewal, the RPC server with its
+//! Tasks: the heartbeat loop, the reporter of bad pieces, certificate renewal, the key for read grants, the RPC server with its
 //! connections, the operations endpoint, and for each disk backfill, scrub and range comparison. Threads, for
 //! each disk: the journal writer, the index writer and the compactor.
 
@@ -24,6 +24,7 @@ use crate::config::Config;
 use crate::corrupt::report_bad;
 use crate::disk::{DiskError, DiskStore, FormatError, KnownFolders, open_files};
 use crate::foreground::ForegroundLoad;
+use crate::grant_keys::GrantKeys;
 use crate::heartbeat::HeartbeatLoop;
 use crate::integrity::ranges::Ranges;
 use crate::integrity::scrub::Scrubber;
@@ -111,7 +112,10 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     let calls = metrics.calls(&CallKind::ALL.map(CallKind::as_str))?;
     let ops = DataOps::new(disks.clone(), endpoint.clone(), ready, &metrics)?;
     let telemetry = Telemetry::new(ops, metrics);
+    let grants = Arc::new(GrantKeys::new(metadata.clone(), config.raw.identity_dir.clone()));
+    let following = tokio::spawn(grants.clone().follow());
     let service = Arc::new(Service {
+        grants,
         disks: disks.clone(),
         puts: PutHandler::new(endpoint.clone(), metadata.clone(), map.clone(), disks.clone()),
         rooms: ReadRooms::new(),
@@ -148,16 +152,11 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
         }
         () = endpoint.serve(service) => {}
         () = shutdown.requested() => {}
-        () = all_disks_failed(&disks) => {
-            tracing::error!(
-                name: "no_disk_of_this_node_is_left_stopping",
-                "all disks of this node have failed; aborting"
-            );
-            std::process::abort();
-        }
+        () = all_disks_failed(&disks) => std::process::abort(),
     }
     reporter.abort();
     renewal.abort();
+    following.abort();
     endpoint.close().await;
     let ending = async {
         let control = async { if control.is_finished() { None } else { control.await.ok() } };
@@ -238,6 +237,7 @@ async fn all_disks_failed(disks: &[Arc<DiskStore>]) {
         look.tick().await;
         if disks.iter().all(|disk| disk.usage().failed) {
             tokio::time::sleep(REPORT_GRACE).await;
+            tracing::error!(name: "no_disk_of_this_node_is_left_stopping", "all disks of this node have failed; aborting");
             return;
         }
     }

@@ -1,6 +1,8 @@
 //! The data node's RPC handler. Data in the page cache is sent directly. Disk reads run on blocking threads,
 //! with their concurrency limited by [`READS`].
 
+mod call;
+mod gate;
 mod read;
 
 use std::sync::{Arc, Mutex, PoisonError};
@@ -12,7 +14,7 @@ use wmall_proto::chunk::PieceDigest;
 use wmall_proto::feed::PoolChunk;
 use wmall_proto::rpc::{
     AttestRequest, CallKind, CheckRequest, DataRequest, DoubtedPiece, ListRequest, MetadataRequest,
-    PieceCheck, Request, Response, TopologyReply,
+    PieceCheck, Response, TopologyReply,
 };
 use wmall_proto::share::Bounds;
 use wmall_proto::{DiskId, ErrorCode, NodeName, Role, RpcError};
@@ -22,9 +24,11 @@ use wmall_runtime::ops::Telemetry;
 use wmall_runtime::report::report;
 use wmall_transport::{Body, Handler, Holder, Incoming, Peer, Rate, Rates, Replier, Reservation, Room};
 
+use self::call::{Call, Shown};
 use crate::corrupt::BadPiece;
 use crate::disk::{DiskStore, PieceLocation};
 use crate::foreground::ForegroundLoad;
+use crate::grant_keys::GrantKeys;
 use crate::integrity::challenge;
 use crate::inventory;
 use crate::put::PutHandler;
@@ -70,6 +74,7 @@ async fn turn(room: &Room<Holder>, holder: &Holder) -> Result<Reservation<Holder
 pub(crate) struct Service {
     pub(crate) disks: Arc<Vec<Arc<DiskStore>>>,
     pub(crate) puts: PutHandler,
+    pub(crate) grants: Arc<GrantKeys>,
     pub(crate) rooms: ReadRooms,
     pub(crate) calls: CallMetrics,
     pub(crate) telemetry: Arc<Telemetry>,
@@ -79,8 +84,18 @@ pub(crate) struct Service {
 
 impl Service {
     /// Handles a data request and sends the response. Returns true on success.
-    async fn answer(&self, peer: &Peer, request: DataRequest, mut body: Body, mut replier: Replier) -> bool {
+    async fn answer(
+        &self,
+        peer: &Peer,
+        (request, shown): (DataRequest, Shown),
+        mut body: Body,
+        mut replier: Replier,
+    ) -> bool {
         let holder = Arc::new(peer.actor());
+        if let Err(denied) = self.admit(&holder, &request, &shown).await {
+            replier.send(Err(denied)).await;
+            return false;
+        }
         let answer = match request {
             DataRequest::ReadPiece(read) => {
                 let sent = self.read(&holder, &read, &mut replier).await;
@@ -277,26 +292,26 @@ impl Handler for Service {
         {
             self.load.record(started);
         }
-        let ok = match request {
-            Request::Data(request) => self.answer(&peer, request, body, replier).await,
-            Request::Metadata(MetadataRequest::GetTopology { known }) => {
+        let ok = match Call::of(request) {
+            Call::Data(request, shown) => self.answer(&peer, (request, shown), body, replier).await,
+            Call::Other(MetadataRequest::GetTopology { known }) => {
                 let map = self.puts.known();
                 let topology = (map.topology.version > known).then(|| map.encoded());
                 let reply = TopologyReply { topology, suspects: None, now_ms: self.puts.now_ms() };
                 replier.send(Ok(Response::Topology(reply))).await;
                 true
             }
-            Request::Metadata(MetadataRequest::Report) => {
+            Call::Other(MetadataRequest::Report) => {
                 replier.send(Ok(Response::Report(Box::new(report(&self.telemetry))))).await;
                 true
             }
-            Request::Metadata(MetadataRequest::ChangeSetting { key, value }) => {
+            Call::Other(MetadataRequest::ChangeSetting { key, value }) => {
                 let changed = live::change(&key, &value, &peer.actor().to_string());
                 let ok = changed.is_ok();
                 replier.send(changed.map(|()| Response::Done)).await;
                 ok
             }
-            Request::Metadata(_) => {
+            Call::Other(_) => {
                 let reason = "this is a data node; send this request to a metadata node";
                 replier.send(Err(RpcError::new(ErrorCode::BadRequest, reason))).await;
                 false

@@ -114,6 +114,7 @@ impl Role {
                     | C::ReportBad
                     | C::ReportLoss
                     | C::CheckRange
+                    | C::GrantKey
                     | C::GetTopology
                     | C::Put
                     | C::PutBatch
@@ -207,7 +208,7 @@ mod tests {
     use super::*;
 
     /// The roles that may make each call, by initial letter (`w` for viewer). Every call needs an entry.
-    const TABLE: [(CallKind, &str); 41] = [
+    const TABLE: [(CallKind, &str); 42] = [
         (CallKind::Raft, "m"),
         (CallKind::GetTopology, "mdvcawg"),
         (CallKind::Read, "vcaw"),
@@ -249,6 +250,7 @@ mod tests {
         (CallKind::GatewayBeat, "g"),
         (CallKind::Gateways, "mvcawg"),
         (CallKind::ReadLeaf, "vcag"),
+        (CallKind::GrantKey, "d"),
     ];
 
     #[test]

@@ -24,6 +24,7 @@ pub mod exact;
 pub mod feed;
 pub mod file;
 pub mod grade;
+pub mod grant;
 pub mod health;
 pub mod holdings;
 pub mod identity;

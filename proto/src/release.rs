@@ -20,6 +20,7 @@ pub const LEVELS: &[(u32, &str)] = &[
     (3, "importing objects with their original times (`wmall migrate`), and purging removed objects"),
     (4, "batches, which store and read many small files in one call"),
     (5, "gateways: access keys, public buckets, object attributes and multipart uploads"),
+    (6, "read grants, which `wmall user grants on` then enforces"),
 ];
 
 /// Error hint for data that was written by the first release.
@@ -40,6 +41,8 @@ pub const FIXED_ERROR_COST: u32 = 3;
 pub const BATCHES: u32 = 4;
 /// The first level with gateways, [access keys](crate::access_key) and [attributes](crate::attributes).
 pub const GATEWAYS: u32 = 5;
+/// The first level with [read grants](crate::grant).
+pub const GRANTS: u32 = 6;
 /// Oldest feature level that this release supports.
 const OLDEST: u32 = 1;
 const NEWEST: u32 = LEVELS[LEVELS.len() - 1].0;

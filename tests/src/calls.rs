@@ -106,6 +106,7 @@ pub fn one_of_each(now_ms: u64) -> Vec<Request> {
         MetadataRequest::Store { request, commit, annotation: (Purpose::Object, Attributes::default()) },
         MetadataRequest::GatewayBeat(None),
         MetadataRequest::Gateways,
+        MetadataRequest::GrantKey { linearizable: false },
     ];
     let put = PutRequest {
         upload: UploadId::new(now_ms, [3; 10]),

@@ -61,7 +61,8 @@ impl Honest {
 
 #[test]
 fn nobody_pays_for_a_hostile_neighbour() {
-    let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
+    // From level 6, read grants would deny the hostile user's reads before they use any resource.
+    let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3", "--feature-level", "5"]);
     // Make the cluster map several MiB large, and add an erasure-coded pool.
     cluster.run(&["pool", "create", "wide", "--scheme", "3x", "--pgs", "16384"]);
     cluster.run(&["pool", "create", "rs", "--scheme", "rs:2+1", "--pgs", "16"]);

@@ -29,7 +29,9 @@ struct Fixture {
 
 async fn fixture() -> Fixture {
     let folder = tempfile::tempdir().unwrap();
-    let options = UpOptions { metadata: 1, data: 3, ..UpOptions::default() };
+    let mut options = UpOptions { metadata: 1, data: 3, ..UpOptions::default() };
+    // These tests read pieces that belong to no file, for which there are no grants.
+    options.settings.first_feature_level = Some(wmall_proto::release::GRANTS - 1);
     let cluster = InProcess::up(&folder.path().join("net"), &options).await.unwrap();
     let store = cluster.connect().await.unwrap();
     Fixture { _folder: folder, cluster, store }

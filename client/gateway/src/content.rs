@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures_util::future::Either;
@@ -25,6 +25,8 @@ use crate::memory::{self, Lease, Memory};
 const READ_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long a download that has begun waits for memory before it is cut off.
 const RESUME_WAIT: Duration = Duration::from_secs(50);
+/// Interval at which a download checks that its caller may still read the file. No data node sees a cached chunk.
+const RECHECK: Duration = Duration::from_secs(1);
 /// Bytes that one download reads ahead. It is the largest chunk size.
 const WINDOW_BYTES: u64 = 16 << 20;
 const MAX_WINDOW_CHUNKS: u64 = 16;
@@ -58,7 +60,6 @@ fn cache(bytes: u64) -> Cache<Key, Bytes, BySize> {
 }
 
 pub(crate) struct Content {
-    store: Client,
     cache: Cache<Key, Bytes, BySize>,
     memory: Memory,
 }
@@ -89,6 +90,10 @@ pub(crate) enum Budget {
 
 struct Download {
     content: Arc<Content>,
+    /// Acts for the caller.
+    client: Client,
+    /// When the last check of the caller's access ended.
+    checked: Instant,
     file: Arc<Manifest>,
     pool: PoolId,
     range: Range<u64>,
@@ -101,6 +106,16 @@ struct Download {
 
 impl Download {
     async fn next(&mut self) -> S3Result<Option<Bytes>> {
+        if self.checked.elapsed() >= RECHECK && !(self.numbers.is_empty() && self.ahead.is_empty()) {
+            // While the metadata nodes are unreachable, the download continues for as long as its grants last.
+            if let Ok(Err(error)) =
+                tokio::time::timeout(RECHECK, self.client.check_access(self.file.id())).await
+                && !error.code().is_transient()
+            {
+                return Err(error).s3();
+            }
+            self.checked = Instant::now();
+        }
         let window = (WINDOW_BYTES / u64::from(self.file.chunk_size())).clamp(1, MAX_WINDOW_CHUNKS) as usize;
         while !self.numbers.is_empty() && self.ahead.len() < window {
             let (memory, length) = (&self.content.memory, self.file.chunk_length(self.numbers.start));
@@ -137,7 +152,8 @@ impl Download {
     }
 
     fn read(&self, number: usize) -> Part {
-        let (content, pool) = (self.content.clone(), self.pool);
+        let (content, client, file, pool) =
+            (self.content.clone(), self.client.clone(), self.file.clone(), self.pool);
         let (id, length) = (self.file.chunks()[number], self.file.chunk_length(number));
         let offset = number as u64 * u64::from(self.file.chunk_size());
         let within = self.range.start.saturating_sub(offset) as usize
@@ -148,10 +164,10 @@ impl Download {
         let by_leaves =
             self.range.end - self.range.start <= MAX_LEAF_RANGE && u64::from(length) > 2 * MAX_LEAF_RANGE;
         Either::Right(AbortOnDropHandle::new(tokio::spawn(async move {
-            if by_leaves && let Some(bytes) = content.leaves((pool, id, length), &within).await {
+            if by_leaves && let Some(bytes) = content.leaves(&client, (pool, &file, number), &within).await {
                 return Ok(bytes);
             }
-            let reading = content.store.read_chunk(pool, id, length);
+            let reading = client.read_chunk(pool, &file, number);
             Ok(content.cache.get_or_insert_async(&(id, None), reading).await?.slice(within))
         })))
     }
@@ -170,13 +186,14 @@ pub(crate) fn body<E: std::error::Error + Send + Sync + 'static>(
 }
 
 impl Content {
-    pub(crate) fn new(store: Client, bytes: u64, memory: Memory) -> Self {
-        Self { store, cache: cache(bytes), memory }
+    pub(crate) fn new(bytes: u64, memory: Memory) -> Self {
+        Self { cache: cache(bytes), memory }
     }
 
-    /// Streams a range that lies within the file.
+    /// Streams a range that lies within a file, which `client` has just looked up.
     pub(crate) fn stream(
         self: &Arc<Self>,
+        client: &Client,
         file: Arc<Manifest>,
         pool: PoolId,
         range: Range<u64>,
@@ -190,6 +207,8 @@ impl Content {
         };
         let download = Download {
             content: self.clone(),
+            client: client.clone(),
+            checked: Instant::now(),
             file,
             pool,
             range,
@@ -204,12 +223,13 @@ impl Content {
 
     async fn leaves(
         &self,
-        (pool, id, length): (PoolId, ChunkId, u32),
+        client: &Client,
+        (pool, file, number): (PoolId, &Manifest, usize),
         within: &Range<usize>,
     ) -> Option<Bytes> {
-        let mut bytes = Vec::new();
+        let (id, mut bytes) = (file.chunks()[number], Vec::new());
         for leaf in (within.start / LEAF) as u32..within.end.div_ceil(LEAF) as u32 {
-            let reading = self.store.read_leaf(pool, id, length, leaf).map(|leaf| leaf.ok_or(()));
+            let reading = client.read_leaf(pool, file, number, leaf).map(|leaf| leaf.ok_or(()));
             bytes.extend_from_slice(&self.cache.get_or_insert_async(&(id, Some(leaf)), reading).await.ok()?);
         }
         let start = within.start % LEAF;

@@ -33,7 +33,7 @@ impl Gateway {
     pub(crate) fn new(store: Client, config: &Config, observer: Observer) -> Self {
         let memory = Memory::new(config.memory);
         Self {
-            content: Arc::new(Content::new(store.clone(), config.cache, memory.clone())),
+            content: Arc::new(Content::new(config.cache, memory.clone())),
             manifests: Manifests::new(memory.clone()),
             sessions: Sessions::new(store),
             memory,

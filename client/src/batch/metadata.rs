@@ -25,7 +25,7 @@ impl ClientInner {
     ) -> Result<Response, Refused> {
         let write = match request {
             Request::Metadata(request) => Write::of(request),
-            Request::Data(_) => None,
+            _ => None,
         };
         let Some(write) = write else { return self.members.try_until(&self.wrap(request), deadline).await };
         match self.combine(&self.queues.writes, (write, 0), send_writes).await {
@@ -71,7 +71,9 @@ impl ClientInner {
     }
 
     async fn send_batch(&self, request: MetadataRequest) -> Result<Response, RpcError> {
-        self.members.call_once(&self.wrap(&request.into()), TIMEOUT.min(self.timeout / 2)).await
+        self.grants.receive(
+            self.members.call_once(&self.wrap(&request.into()), TIMEOUT.min(self.timeout / 2)).await?,
+        )
     }
 }
 

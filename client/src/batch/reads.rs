@@ -12,6 +12,7 @@ use wmall_proto::{ChunkId, ErrorCode, NodeName, RpcError};
 use wmall_transport::Body;
 
 use crate::combiner::{Caller, Joined};
+use crate::grants::showing;
 use crate::map::SlotTarget;
 use crate::queues::SmallRead;
 use crate::store::{ClientInner, unexpected};
@@ -60,10 +61,11 @@ async fn send(store: Arc<ClientInner>, calls: Vec<(SmallRead, Caller<Bytes>)>) {
 /// Reads chunks from one node, and passes on those that arrive intact.
 async fn read_group(store: &ClientInner, group: Vec<Placed>) -> Result<(), RpcError> {
     let request = |Placed { read, slot, .. }: &Placed| {
-        let &SmallRead { pool, chunk, length } = read;
+        let &SmallRead { pool, chunk, length, .. } = read;
         ReadRequest { pool, chunk, disk: Some(slot.disk), slot: None, offset: 0, length }
     };
-    let request = DataRequest::ReadBatch(group.iter().map(request).collect()).into();
+    let passes = group.iter().filter_map(|placed| placed.read.pass);
+    let request = showing(passes, DataRequest::ReadBatch(group.iter().map(request).collect()));
     let mut reply = store.endpoint.ask(&group[0].slot.target, &request, STALL_TIMEOUT).await?;
     let Response::ReadBatch(lengths) = reply.response else { return Err(unexpected()) };
     for (Placed { read, caller, .. }, length) in group.into_iter().zip(lengths) {

@@ -7,11 +7,13 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use wmall_manifest::PartHasher;
+use wmall_proto::grant::Pass;
 use wmall_proto::rpc::{CheckRequest, DataRequest, ReadRequest};
 use wmall_proto::{ChunkId, DiskId, ErrorCode, PoolId, RpcError};
 use wmall_transport::collect;
 
 use crate::combiner::Joined;
+use crate::grants::{Origin, showing};
 use crate::map::SlotTarget;
 use crate::queues::SmallRead;
 use crate::store::ClientInner;
@@ -34,11 +36,12 @@ pub(crate) struct Wanted {
     pub(crate) length: u32,
     /// Expected digest of the piece, or `None` if the caller verifies it.
     pub(crate) digest: Option<[u8; 32]>,
+    pub(crate) origin: Origin,
 }
 
 impl Wanted {
-    pub(crate) fn copy(pool: PoolId, chunk: ChunkId, length: u32) -> Self {
-        Self { pool, chunk, slot: None, length, digest: Some(chunk.0) }
+    pub(crate) fn copy(pool: PoolId, (chunk, origin): (ChunkId, Origin), length: u32) -> Self {
+        Self { pool, chunk, slot: None, length, digest: Some(chunk.0), origin }
     }
 }
 
@@ -47,12 +50,15 @@ impl ClientInner {
     pub(crate) async fn fetch_small(
         self: &Arc<Self>,
         pool: PoolId,
-        chunk: ChunkId,
+        (chunk, origin): (ChunkId, Origin),
         length: u32,
     ) -> Result<Vec<Bytes>, RpcError> {
-        match self.read_in_batch(SmallRead { pool, chunk, length }).await {
+        let pass = self.pass(origin).await?;
+        match self.read_in_batch(SmallRead { pool, chunk, length, pass }).await {
             Joined::Done(bytes) => Ok(vec![bytes]),
-            _single @ Joined::Single { .. } => Box::pin(self.fetch_chunk(pool, chunk, length)).await,
+            _single @ Joined::Single { .. } => {
+                Box::pin(self.fetch_chunk(pool, (chunk, origin), length)).await
+            }
         }
     }
 
@@ -61,20 +67,24 @@ impl ClientInner {
     pub(crate) async fn fetch_chunk(
         self: &Arc<Self>,
         pool: PoolId,
-        chunk: ChunkId,
+        (chunk, origin): (ChunkId, Origin),
         length: u32,
     ) -> Result<Vec<Bytes>, RpcError> {
         let begun = self.running.now();
         loop {
+            // Retrying cannot help a caller who gets no grant.
+            if let Some(error) = self.pass(origin).await.err().filter(|error| !error.code.is_transient()) {
+                return Err(error);
+            }
             let topology = self.map.topology();
             let unknown = || RpcError::not_found(format!("pool number {}", pool.0));
             let (_, row) = topology.row_of(pool, &chunk).ok_or_else(unknown)?;
             let scheme = topology.pools.get(&pool).ok_or_else(unknown)?.pool.scheme;
             let slots = self.map.places(&topology, row, scheme.first_slot(&chunk));
             let outcome = if scheme.is_striped() {
-                Box::pin(self.gather(slots, scheme, pool, chunk, length)).await
+                Box::pin(self.gather(slots, scheme, pool, (chunk, origin), length)).await
             } else {
-                self.race(slots, pool, chunk, length).await
+                self.race(slots, Wanted::copy(pool, (chunk, origin), length)).await
             };
             let error = match outcome {
                 Ok(parts) => return Ok(parts),
@@ -90,24 +100,18 @@ impl ClientInner {
         }
     }
 
-    async fn race(
-        self: &Arc<Self>,
-        slots: Vec<SlotTarget>,
-        pool: PoolId,
-        chunk: ChunkId,
-        length: u32,
-    ) -> Result<Vec<Bytes>, RpcError> {
+    async fn race(self: &Arc<Self>, slots: Vec<SlotTarget>, wanted: Wanted) -> Result<Vec<Bytes>, RpcError> {
         let mut waiting = slots.into_iter();
         let mut running = FuturesUnordered::new();
         let mut last = RpcError::new(ErrorCode::Unavailable, "the replica set has no disks");
         loop {
             if let Some(slot) = waiting.next() {
-                running.push(async move { self.read_slot(&slot, Wanted::copy(pool, chunk, length)).await });
+                running.push(async move { self.read_slot(&slot, wanted).await });
             } else if running.is_empty() {
                 return Err(last);
             }
             // Start a read from the next slot once this one exceeds the 95th percentile of read latency.
-            let hedge = if waiting.len() == 0 { SLOT_TIMEOUT } else { self.map.hedge_delay(length) };
+            let hedge = if waiting.len() == 0 { SLOT_TIMEOUT } else { self.map.hedge_delay(wanted.length) };
             match tokio::time::timeout(hedge, running.next()).await {
                 Ok(Some(Ok(parts))) => return Ok(parts),
                 Ok(Some(Err(error))) => last = error,
@@ -118,6 +122,15 @@ impl ClientInner {
 
     /// Reads a piece from one slot and records the latency. Verifies the piece if its digest is known.
     pub(crate) async fn read_slot(&self, slot: &SlotTarget, wanted: Wanted) -> Result<Vec<Bytes>, RpcError> {
+        self.with_pass(wanted.origin, |pass| self.read_timed(slot, wanted, pass)).await
+    }
+
+    async fn read_timed(
+        &self,
+        slot: &SlotTarget,
+        wanted: Wanted,
+        pass: Option<Pass>,
+    ) -> Result<Vec<Bytes>, RpcError> {
         let mut timing = Timing {
             store: self,
             disk: slot.disk,
@@ -126,7 +139,7 @@ impl ClientInner {
             ended: None,
         };
         let begun = self.running.now();
-        let outcome = tokio::time::timeout(SLOT_TIMEOUT, self.read_whole(slot, &wanted)).await;
+        let outcome = tokio::time::timeout(SLOT_TIMEOUT, self.read_whole(slot, &wanted, pass)).await;
         // Do not blame the node if this process was suspended during the read.
         let stopped = self.running.stopped_since(begun).is_some();
         // A read that failed with an error says nothing about the disk's speed.
@@ -142,6 +155,8 @@ impl ClientInner {
                 // result.
                 ErrorCode::HashMismatch | ErrorCode::NotFound => self.request_piece_check(slot, &wanted),
                 _ if stopped => {}
+                // The grant needs renewing, which is not the node's fault.
+                ErrorCode::Denied if pass.is_some() => {}
                 _ => self.map.avoid(slot, error.code),
             }
         }
@@ -152,8 +167,9 @@ impl ClientInner {
         let (endpoint, target) = (self.endpoint.clone(), slot.target.clone());
         let &Wanted { pool, chunk, slot: number, digest, .. } = wanted;
         let check = CheckRequest { pool, chunk, disk: Some(slot.disk), slot: number, digest };
+        let check = showing(self.grants.cached(wanted.origin), DataRequest::CheckPiece(check));
         tokio::spawn(async move {
-            let _ = endpoint.call(&target, &DataRequest::CheckPiece(check).into(), SLOT_TIMEOUT).await;
+            let _ = endpoint.call(&target, &check, SLOT_TIMEOUT).await;
         });
     }
 
@@ -161,11 +177,12 @@ impl ClientInner {
         &self,
         slot: &SlotTarget,
         wanted: &Wanted,
+        pass: Option<Pass>,
     ) -> Result<Vec<Bytes>, RpcError> {
-        let &Wanted { pool, chunk, slot: number, length, digest } = wanted;
+        let &Wanted { pool, chunk, slot: number, length, digest, .. } = wanted;
         let disk = Some(slot.disk);
         let read = ReadRequest { pool, chunk, disk, slot: number, offset: 0, length: u32::MAX };
-        let read = DataRequest::ReadPiece(read).into();
+        let read = showing(pass, DataRequest::ReadPiece(read));
         let call = self.endpoint.open(&slot.target, &read, SLOT_TIMEOUT).await?;
         let mut reply = call.finish().await?;
         let mut hasher = PartHasher::default();

@@ -24,6 +24,7 @@ use wmall_proto::{BucketName, ErrorCode, FileId, ObjectName, PoolId, RpcError};
 pub(crate) use hedge::Wanted;
 
 use crate::error::ClientError;
+use crate::grants::Origin;
 use crate::store::{Client, ClientInner, Progress, unexpected};
 
 /// Maximum bytes of chunks in flight.
@@ -288,7 +289,8 @@ impl Download {
     ///
     /// # Errors
     ///
-    /// `Unavailable` if a chunk could not be read and verified within 40 seconds.
+    /// `Unavailable` if a chunk could not be read and verified within 40 seconds, `Denied` if the caller has lost its
+    /// scope.
     pub async fn next(&mut self) -> Result<Option<Bytes>, ClientError> {
         loop {
             if let Some(part) = self.ready.pop_front() {
@@ -359,7 +361,7 @@ impl Download {
         while self.running.len() < window {
             let Some(cut) = self.waiting.pop_front() else { return };
             let (store, pool) = (self.store.clone(), self.pool);
-            let chunk = self.manifest.chunks()[cut.number];
+            let chunk = Origin::chunk(&self.manifest, cut.number);
             let length = self.manifest.chunk_length(cut.number);
             let is_small = self.is_small();
             let fetch = async move {

@@ -7,11 +7,14 @@ use bytes::Bytes;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
 use wmall_manifest::{Manifest, Stripe};
-use wmall_proto::{ChunkId, DiskId, ErrorCode, PoolId, RpcError, Scheme, Topology};
+use wmall_proto::grant::Pass;
+use wmall_proto::rpc::Query;
+use wmall_proto::{ChunkId, DiskId, ErrorCode, RpcError, Scheme, Topology};
 use wmall_transport::Target;
 
 use super::hedge::{SLOT_TIMEOUT, Wanted};
 use crate::error::ClientError;
+use crate::grants::Origin;
 use crate::map::SlotTarget;
 use crate::store::{Client, ClientInner, Progress};
 
@@ -23,7 +26,8 @@ impl Client {
     /// # Errors
     ///
     /// [`ErrorCode::Unavailable`] if the reachable data nodes cannot supply a chunk, [`ClientError::Local`]
-    /// if writing fails.
+    /// if writing fails. While read grants are enforced, `Denied` unless the caller may read all buckets, or is a
+    /// validator while deletion is held.
     pub async fn salvage<W: AsyncWrite + Unpin>(
         &self,
         manifest: &Manifest,
@@ -34,7 +38,13 @@ impl Client {
         self.inner.refresh().await?;
         let mut written = 0;
         for (number, chunk) in manifest.chunks().iter().enumerate() {
-            for part in self.inner.find_chunk(*chunk, manifest.chunk_length(number)).await? {
+            let mut pass = None;
+            if self.inner.grants.applies {
+                let query = Query::Salvage { file: manifest.id(), chunks: vec![*chunk] };
+                pass = self.inner.request_grant(query).await?.and_then(|grant| grant.pass(0));
+            }
+            let (chunk, length) = (Origin::chunk(manifest, number), manifest.chunk_length(number));
+            for part in self.inner.find_chunk(chunk, length, pass).await? {
                 writer.write_all(&part).await.map_err(failed)?;
                 written += part.len() as u64;
             }
@@ -45,7 +55,12 @@ impl Client {
 }
 
 impl ClientInner {
-    async fn find_chunk(&self, chunk: ChunkId, length: u32) -> Result<Vec<Bytes>, RpcError> {
+    async fn find_chunk(
+        &self,
+        (chunk, origin): (ChunkId, Origin),
+        length: u32,
+        pass: Option<Pass>,
+    ) -> Result<Vec<Bytes>, RpcError> {
         let topology = self.map.topology();
         for is_exhaustive in [false, true] {
             for (pool, entry) in &topology.pools {
@@ -54,9 +69,10 @@ impl ClientInner {
                     Some((_, row)) if !is_exhaustive => self.map.places(&topology, row, 0),
                     _ => every_place(&topology, scheme),
                 };
+                let whole = Wanted::copy(*pool, (chunk, origin), length);
                 let found = match scheme.is_striped() {
-                    true => self.find_stripe(&places, (*pool, scheme), chunk, length).await,
-                    false => self.find_piece(&places, Wanted::copy(*pool, chunk, length)).await,
+                    true => self.find_stripe(&places, scheme, whole, pass).await,
+                    false => self.find_piece(&places, whole, pass).await,
                 };
                 if let Some(parts) = found {
                     return Ok(parts);
@@ -66,9 +82,14 @@ impl ClientInner {
         Err(RpcError::new(ErrorCode::Unavailable, format!("no reachable data node can supply chunk {chunk}")))
     }
 
-    async fn find_piece(&self, places: &[SlotTarget], wanted: Wanted) -> Option<Vec<Bytes>> {
+    async fn find_piece(
+        &self,
+        places: &[SlotTarget],
+        wanted: Wanted,
+        pass: Option<Pass>,
+    ) -> Option<Vec<Bytes>> {
         for place in places {
-            if let Ok(Ok(parts)) = timeout(SLOT_TIMEOUT, self.read_whole(place, &wanted)).await {
+            if let Ok(Ok(parts)) = timeout(SLOT_TIMEOUT, self.read_whole(place, &wanted, pass)).await {
                 return Some(parts);
             }
         }
@@ -78,17 +99,17 @@ impl ClientInner {
     async fn find_stripe(
         &self,
         places: &[SlotTarget],
-        (pool, scheme): (PoolId, Scheme),
-        chunk: ChunkId,
-        length: u32,
+        scheme: Scheme,
+        whole @ Wanted { chunk, length, .. }: Wanted,
+        pass: Option<Pass>,
     ) -> Option<Vec<Bytes>> {
         let mut pieces = Vec::new();
         for slot in 0..scheme.width() as u8 {
             let wanted =
-                Wanted { pool, chunk, slot: Some(slot), length: scheme.piece_length(length), digest: None };
+                Wanted { slot: Some(slot), length: scheme.piece_length(length), digest: None, ..whole };
             let holders: Vec<SlotTarget> =
                 places.iter().filter(|place| place.slot == slot).cloned().collect();
-            pieces.push(self.find_piece(&holders, wanted).await.map(|parts| parts.concat()));
+            pieces.push(self.find_piece(&holders, wanted, pass).await.map(|parts| parts.concat()));
         }
         tokio::task::spawn_blocking(move || join_verified(scheme, &pieces, chunk, length)).await.ok()?
     }

@@ -15,6 +15,7 @@ use wmall_proto::rpc::{Query, QueryReply};
 use wmall_proto::{ChunkId, DiskId, ErrorCode, PoolId, RpcError, Scheme};
 
 use super::hedge::{SLOT_TIMEOUT, Wanted};
+use crate::grants::Origin;
 use crate::map::SlotTarget;
 use crate::store::{ClientInner, unexpected};
 
@@ -23,6 +24,7 @@ struct ShardRead {
     scheme: Scheme,
     pool: PoolId,
     chunk: ChunkId,
+    origin: Origin,
     length: u32,
     /// The bytes of each shard, indexed by slot. Not verified on arrival.
     pieces: Vec<Option<Vec<Bytes>>>,
@@ -37,7 +39,14 @@ struct ShardRead {
 impl ShardRead {
     fn wanted(&self, slot: u8) -> Wanted {
         let length = self.scheme.piece_length(self.length);
-        Wanted { pool: self.pool, chunk: self.chunk, slot: Some(slot), length, digest: None }
+        Wanted {
+            pool: self.pool,
+            chunk: self.chunk,
+            slot: Some(slot),
+            length,
+            digest: None,
+            origin: self.origin,
+        }
     }
 
     fn had(&self) -> usize {
@@ -115,12 +124,13 @@ impl ClientInner {
         slots: Vec<SlotTarget>,
         scheme: Scheme,
         pool: PoolId,
-        chunk: ChunkId,
+        (chunk, origin): (ChunkId, Origin),
         length: u32,
     ) -> Result<Vec<Bytes>, RpcError> {
         let pieces = vec![None; scheme.width()];
         let (from, digests) = (vec![None; scheme.width()], None);
-        let mut gathering = ShardRead { scheme, pool, chunk, length, pieces, from, digests, doubted: false };
+        let mut gathering =
+            ShardRead { scheme, pool, chunk, origin, length, pieces, from, digests, doubted: false };
         let mut waiting = slots.iter();
         let mut running = JoinSet::new();
         let mut last = RpcError::new(ErrorCode::Unavailable, "the replica set has too few disks");
@@ -227,7 +237,8 @@ mod tests {
         let empty = vec![None; 6];
         let (pool, digests, doubted) = (PoolId(1), None, false);
         let from = vec![None; scheme.width()];
-        (ShardRead { scheme, pool, chunk: id, length, pieces: empty, from, digests, doubted }, pieces)
+        let origin = Origin { file: wmall_proto::FileId([0; 32]), number: 0 };
+        (ShardRead { scheme, pool, chunk: id, origin, length, pieces: empty, from, digests, doubted }, pieces)
     }
 
     #[test]

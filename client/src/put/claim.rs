@@ -1,16 +1,19 @@
 //! Avoids sending a chunk that the cluster already stores.
 //!
 //! A committed chunk is claimed in the commit, without receipts. A chunk that an interrupted upload left on the
-//! data nodes is unknown to the metadata, so each of its slots is asked for a new receipt.
+//! data nodes is unknown to the metadata, so each of its slots is asked for a new receipt. While read grants
+//! are enforced, that is also the only way for a user who may not read every bucket.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
+use wmall_manifest::Stripe;
 use wmall_proto::chunk::{ChunkCommit, Shard};
+use wmall_proto::grant::possession;
 use wmall_proto::receipt::SignedReceipt;
-use wmall_proto::rpc::{DataRequest, PutRequest, Query, QueryReply, Response};
-use wmall_proto::{ChunkId, RpcError};
+use wmall_proto::rpc::{DataRequest, PutRequest, Query, QueryReply, Request, Response};
+use wmall_proto::{ChunkId, ErrorCode, RpcError};
 
 use super::chunk::{ChunkPut, Receipts};
 use crate::map::SlotTarget;
@@ -52,7 +55,7 @@ impl ChunkPut {
                 ack,
                 shard,
             };
-            self.claim_piece(slot.clone(), request)
+            self.claim_piece(slot.clone(), request, &bytes)
         };
         // Most chunks are new, so ask only the primary first.
         if let Some((primary, others)) = slots.split_first() {
@@ -74,11 +77,28 @@ impl ChunkPut {
         matches!(self.store.read_stale(query).await, Ok(QueryReply::Known(true)))
     }
 
+    /// Returns what a slot stores of a chunk.
+    fn piece(&self, chunk: &Bytes, slot: u8) -> Option<Bytes> {
+        let scheme = self.store.map.topology().pools.get(&self.pool)?.pool.scheme;
+        if !scheme.is_striped() {
+            return Some(chunk.clone());
+        }
+        Stripe::new(scheme).ok()?.cut(std::slice::from_ref(chunk)).ok()?.into_iter().nth(slot.into())
+    }
+
     /// Returns the slot's receipt if it stores the piece. Any error counts as "not stored", including that of an
     /// older release which does not know the call.
-    async fn claim_piece(&self, slot: SlotTarget, request: PutRequest) -> Vec<SignedReceipt> {
-        let request = DataRequest::ClaimPiece(request).into();
-        match self.store.endpoint.call(&slot.target, &request, CLAIM_TIMEOUT).await {
+    async fn claim_piece(&self, slot: SlotTarget, request: PutRequest, chunk: &Bytes) -> Vec<SignedReceipt> {
+        let (endpoint, plain) = (&self.store.endpoint, DataRequest::ClaimPiece(request.clone()).into());
+        let mut response = endpoint.call(&slot.target, &plain, CLAIM_TIMEOUT).await;
+        // A node that enforces read grants demands a proof only for a piece that it has, so new chunks cost none.
+        if response.as_ref().is_err_and(|error| error.code == ErrorCode::Denied)
+            && let Some(piece) = self.piece(chunk, slot.slot)
+        {
+            let proof = possession(&endpoint.peer().actor(), &piece).into();
+            response = endpoint.call(&slot.target, &Request::Proven(proof, request), CLAIM_TIMEOUT).await;
+        }
+        match response {
             Ok(Response::Put(outcome)) => outcome.receipts,
             Err(error) if error.code.is_transient() => {
                 self.store.map.avoid(&slot, error.code);

@@ -8,6 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tracing::Instrument;
+use wmall_proto::access_key::Secret;
+use wmall_proto::grant::Enforcement;
 use wmall_proto::{ErrorCode, Release, RpcError};
 use wmall_state::command::{Command, Due, Operate};
 use wmall_state::{NO_EPOCH, State};
@@ -113,7 +115,12 @@ impl Collector {
         if now > self.state.clock().now_ms.saturating_add(TICK_MS) {
             self.proposer.propose(None, Command::Tick).await?;
         }
-        let mut more = false;
+        let mut more = self.state.enforcement().map_err(RpcError::internal)? == Enforcement::Indexing;
+        if more {
+            self.proposer
+                .propose(None, Command::PrepareGrants(Secret(wmall_runtime::random::bytes())))
+                .await?;
+        }
         let due = self.state.due(now, PAGE).map_err(RpcError::internal)?;
         if !due.is_empty() {
             // A bucket is removed in steps and stays due until the last one.

@@ -2,7 +2,7 @@
 
 use wmall_proto::access_key::{KeyGrant, KeyId};
 use wmall_proto::health::GatewayReport;
-
+use wmall_proto::identity::Scope;
 use wmall_proto::rpc::{CallKind, MetadataRequest, Query, Response};
 use wmall_proto::{ErrorCode, NodeName, Role, RpcError, codec};
 use wmall_state::QueryError;
@@ -77,19 +77,28 @@ impl Service {
         grant.ok_or_else(|| RpcError::new(code, format!("access key {id} is unknown, expired or revoked")))
     }
 
-    /// Checks the caller's scopes. Records a denial in the audit log, unless the caller is anonymous.
-    pub(super) fn authorize(
-        &self,
-        Caller { peer, via }: &Caller,
-        request: &MetadataRequest,
-    ) -> Result<(), RpcError> {
-        let scopes = || match via {
+    pub(super) fn scopes(&self, Caller { peer, via }: &Caller) -> Result<Vec<Scope>, RpcError> {
+        match via {
             Via::Certificate => self.state.scopes(&peer.node).map_err(|e| store_failed(&e)),
             Via::Key(scopes) => Ok(scopes.clone()),
             Via::Anonymous => Ok(Vec::new()),
-        };
-        let Err(denied) = authorize(peer.role, request, scopes) else { return Ok(()) };
+        }
+    }
+
+    /// Checks the caller's scopes. Records a denial in the audit log, unless the caller is anonymous.
+    pub(super) fn authorize(
+        &self,
+        caller @ Caller { peer, via }: &Caller,
+        request: &MetadataRequest,
+    ) -> Result<(), RpcError> {
+        let Err(denied) = authorize(peer.role, request, || self.scopes(caller)) else { return Ok(()) };
         match via {
+            // The file may be in a public bucket, which the handler checks.
+            Via::Key(_) | Via::Anonymous
+                if matches!(request, MetadataRequest::Read { query: Query::Grant { .. }, .. }) =>
+            {
+                Ok(())
+            }
             Via::Key(_) | Via::Anonymous if self.reads_public_bucket(request)? => Ok(()),
             // The chunk list of a large public object is read by id. A gateway offers anonymous callers no way to
             // name an id.

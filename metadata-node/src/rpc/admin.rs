@@ -77,6 +77,9 @@ impl Service {
                 let expires_ms = ttl_ms.map(|ttl_ms| created_ms.saturating_add(ttl_ms));
                 Command::CreateKey(AccessKey { id, user, scopes, created_ms, expires_ms }, secret)
             }
+            UserCommand::SetGrants(is_enforced) => {
+                self.state.check_grants().map(|()| Command::SetGrants(is_enforced))?
+            }
             UserCommand::RemoveKey(id) => Command::RemoveKey(id),
             UserCommand::SetPublic(name, public) => Command::SetPublic(name, public),
             UserCommand::DropToken(id) => Command::DropToken(id),

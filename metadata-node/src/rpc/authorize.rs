@@ -1,9 +1,8 @@
 //! Authorisation beyond the role table. Users are limited by their scopes, viewers to cluster information,
 //! and operators are unrestricted.
 //!
-//! A file or chunk id is a capability: it cannot be guessed, it identifies only its content, and anyone who
-//! knows it may read that content. Reading by id therefore needs only some scope, on any bucket. Reading by
-//! name, listing and modifying need a scope on the bucket concerned.
+//! Reading by name, listing and modifying need a scope on the bucket concerned. Reading by id needs some scope here,
+//! and `grants.rs` then checks the file's buckets if read grants are enforced.
 
 use wmall_proto::grade::GradesOf;
 use wmall_proto::identity::{Access, Scope};
@@ -33,7 +32,12 @@ pub(crate) fn authorize(
     if matches!(role, Role::Admin | Role::Data | Role::Metadata) {
         return Ok(());
     }
-    let (allowed, what) = match need_of(request) {
+    let need = need_of(request);
+    let hint = match need {
+        Need::Viewer | Need::Operator => "ask an operator, or use such a configuration with --config",
+        _ => "an operator can grant scopes: `wmall user set NAME SCOPE…`",
+    };
+    let (allowed, what) = match need {
         Need::Role => return Ok(()),
         Need::Viewer if role == Role::Viewer => return Ok(()),
         Need::Viewer => (false, "an operator's or a viewer's certificate".to_string()),
@@ -54,8 +58,7 @@ pub(crate) fn authorize(
     if allowed {
         return Ok(());
     }
-    Err(RpcError::new(ErrorCode::Denied, format!("this request requires {what}"))
-        .hint("an operator can grant scopes: `wmall user set NAME SCOPE…`"))
+    Err(RpcError::new(ErrorCode::Denied, format!("this request requires {what}")).hint(hint))
 }
 
 /// Returns the bucket whose current objects a request reads, if a public bucket allows that request.
@@ -86,6 +89,7 @@ fn need_of(request: &MetadataRequest) -> Need<'_> {
         | MetadataRequest::LookUpKey(_)
         | MetadataRequest::GatewayBeat(_)
         | MetadataRequest::Gateways
+        | MetadataRequest::GrantKey { .. }
         | MetadataRequest::GetTopology { .. }
         | MetadataRequest::Status
         | MetadataRequest::Renew { .. }
@@ -113,10 +117,12 @@ fn of_query(query: &Query) -> Need<'_> {
         Query::File { .. } | Query::Chunk(_) | Query::Grades(GradesOf::File { .. }) => {
             Need::Some(Access::Read)
         }
+        Query::Grant { .. } | Query::Salvage { .. } => Need::Some(Access::Read),
         Query::Known { .. } => Need::Some(Access::Write),
         Query::Drain(_)
         | Query::Jobs
         | Query::Holdings
+        | Query::Enforcement
         | Query::Layout
         | Query::Grades(_)
         | Query::Groups { .. }
@@ -168,6 +174,7 @@ fn of_command(command: &UserCommand) -> Need<'_> {
         | UserCommand::CreateKey { .. }
         | UserCommand::RemoveKey(_)
         | UserCommand::SetScopes(_)
+        | UserCommand::SetGrants(_)
         | UserCommand::Operate(_) => Need::Operator,
     }
 }

@@ -28,11 +28,9 @@ impl Service {
         let request = write.into_request()?;
         self.authorize(caller, &request)?;
         let response = match request {
-            MetadataRequest::Commit { request, commit } => {
-                self.commit(request, caller.actor(), commit, None).await
-            }
+            MetadataRequest::Commit { request, commit } => self.commit(request, caller, commit, None).await,
             MetadataRequest::Store { request, commit, annotation } => {
-                self.commit(request, caller.actor(), commit, Some(annotation)).await
+                self.commit(request, caller, commit, Some(annotation)).await
             }
             MetadataRequest::Name { request, command } => self.name(request, caller.actor(), command).await,
             _ => Err(RpcError::internal("a batch item is neither a commit nor a name command")),

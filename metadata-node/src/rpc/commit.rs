@@ -13,16 +13,17 @@ use wmall_proto::topology::Topology;
 use wmall_proto::{DiskId, ErrorCode, Incarnation, PgId, PoolId, RequestId, RpcError, Scheme, UploadId};
 use wmall_state::command::{Command, FetchedPiece};
 
+use super::caller::Caller;
 use crate::rpc::{Service, bounded};
 
 /// Number of chunks whose receipts are verified before yielding to other tasks.
 const CHUNKS_PER_YIELD: usize = 16;
 
 impl Service {
-    pub(crate) async fn commit(
+    pub(super) async fn commit(
         &self,
         request: RequestId,
-        by: Actor,
+        caller: &Caller,
         mut commit: CommitRequest,
         annotation: Option<(Purpose, Attributes)>,
     ) -> Result<Response, RpcError> {
@@ -35,6 +36,13 @@ impl Service {
         if let Err(error) = self.check_commit(&topology, &mut commit).await {
             return Err(self.confirmed(&topology, error).await);
         }
+        let (CommitRequest::Part { chunks, .. } | CommitRequest::File { chunks, .. }) = &commit;
+        if let Some(claimed) = chunks.iter().find(|chunk| chunk.receipts.is_empty())
+            && !self.may_reuse_chunks(caller)?
+        {
+            return Ok(Response::NeedChunks(vec![claimed.id]));
+        }
+        let by = caller.actor();
         let command = match (Command::from_commit(by.clone(), commit), annotation) {
             (command, None) => command,
             (Command::CommitFile { file, chunks }, Some(annotation)) if file.object.is_some() => {

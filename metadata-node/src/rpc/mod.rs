@@ -7,6 +7,7 @@ mod authorize;
 mod batch;
 mod caller;
 mod commit;
+mod grants;
 mod limits;
 mod nodes;
 mod operations;
@@ -19,6 +20,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use wmall_kv::StoreError;
+use wmall_proto::grant::GrantKey;
 use wmall_proto::identity::Actor;
 use wmall_proto::ids::ClusterId;
 use wmall_proto::join::JoinAddress;
@@ -83,14 +85,9 @@ impl Handler for Service {
             return;
         }
         let answer = match request {
-            Request::Metadata(MetadataRequest::ActFor { key, request }) => {
-                match self.unwrap(peer, key, &request).await {
-                    Ok((caller, request)) => self.answer(&caller, request).await,
-                    Err(error) => Err(error),
-                }
-            }
-            Request::Metadata(request) => self.answer(&Caller::direct(peer), request).await,
-            Request::Data(_) => {
+            Request::Metadata(request) => self.serve(peer, request, false).await,
+            Request::Granting(request) => self.serve(peer, request, true).await,
+            Request::Data(_) | Request::Granted(..) | Request::Proven(..) => {
                 let reason = "this request must be sent to a data node; a metadata node stores no pieces";
                 Err(RpcError::new(ErrorCode::BadRequest, reason))
             }
@@ -120,19 +117,46 @@ impl Service {
         error
     }
 
-    async fn answer(&self, caller: &Caller, request: MetadataRequest) -> Result<Response, RpcError> {
+    async fn serve(
+        &self,
+        peer: Peer,
+        request: MetadataRequest,
+        wants_grants: bool,
+    ) -> Result<Response, RpcError> {
+        // The key must be read before any scope.
+        let may_grant = wants_grants || matches!(request.kind(), CallKind::Read | CallKind::ActFor);
+        let (key, principal) = (if may_grant { self.grant_key()? } else { None }, peer.actor());
+        let issue = key.as_ref().map(|key| (key, &principal));
+        let (caller, request) = match request {
+            MetadataRequest::ActFor { key, request } => self.unwrap(peer, key, &request).await?,
+            request => (Caller::direct(peer), request),
+        };
+        let response = self.answer(&caller, issue, request).await?;
+        Ok(match issue.filter(|_| wants_grants) {
+            Some(issue) => self.with_grants(issue, response),
+            None => response,
+        })
+    }
+
+    async fn answer(
+        &self,
+        caller: &Caller,
+        issue: Option<(&GrantKey, &Actor)>,
+        request: MetadataRequest,
+    ) -> Result<Response, RpcError> {
         self.authorize(caller, &request)?;
         let peer = &caller.peer;
         match request {
             MetadataRequest::Raft(call) => raft::answer(&self.raft, &self.peers, call).await,
             MetadataRequest::GetTopology { known } => Ok(Response::Topology(self.topology(known))),
-            MetadataRequest::Read { linearizable, query } => self.read(linearizable, &query).await,
-            MetadataRequest::Status => self.cluster_status().await,
-            MetadataRequest::Commit { request, commit } => {
-                self.commit(request, peer.actor(), commit, None).await
+            MetadataRequest::Read { linearizable, query } => {
+                self.read_as((caller, issue), linearizable, &query).await
             }
+            MetadataRequest::GrantKey { linearizable } => self.current_grant_key(linearizable).await,
+            MetadataRequest::Status => self.cluster_status().await,
+            MetadataRequest::Commit { request, commit } => self.commit(request, caller, commit, None).await,
             MetadataRequest::Store { request, commit, annotation } => {
-                self.commit(request, peer.actor(), commit, Some(annotation)).await
+                self.commit(request, caller, commit, Some(annotation)).await
             }
             MetadataRequest::GatewayBeat(report) => self.gateway_beat(&peer.node, report).await,
             MetadataRequest::Gateways => self.gateways(),

@@ -163,7 +163,14 @@ impl<'a> Context<'a> {
     }
 
     fn execute(&mut self, command: Command) -> Outcome {
+        // `SetPublic` is absent, because a bucket's administrator could then keep voiding everyone's grants. Only
+        // gateways read public buckets, and they repeat the check themselves.
+        if matches!(command, Command::SetScopes(_) | Command::Revoke { .. } | Command::RemoveKey(_)) {
+            self.void_grants()?;
+        }
         match command {
+            Command::SetGrants(is_enforced) => self.set_grants(is_enforced),
+            Command::PrepareGrants(secret) => self.prepare_grants(&secret),
             Command::CreatePool { name, scheme, pg_bits, rows, based_on } => {
                 self.create_pool(name, scheme, pg_bits, rows, based_on)
             }

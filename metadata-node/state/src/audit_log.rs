@@ -124,6 +124,7 @@ pub(crate) fn audit_text(command: &Command) -> Option<String> {
             let scopes: Vec<String> = key.scopes.iter().map(ToString::to_string).collect();
             format!("key create {} --user {} [{}]", key.id, key.user, scopes.join(" "))
         }
+        Command::SetGrants(is_enforced) => format!("user grants {}", if *is_enforced { "on" } else { "off" }),
         Command::RemoveKey(id) => format!("key rm {id}"),
         Command::SetPublic(name, public) => format!("bucket set {name} --public={public}"),
         Command::Note { act } => act.clone(),

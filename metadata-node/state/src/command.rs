@@ -440,6 +440,10 @@ pub enum Command {
     SetPublic(BucketName, bool),
     /// Records whether a gateway should be running.
     SetGateway(NodeName, bool),
+    /// Turns the enforcement of read grants on or off.
+    SetGrants(bool),
+    /// Takes one step towards enforcing read grants. The random bytes become the secret, if there is none.
+    PrepareGrants(Secret),
 }
 
 impl PromisedChunk {
@@ -473,6 +477,8 @@ impl Command {
             | Self::ChangeBucket { .. }
             | Self::Name(NameCommand::AbortMultipart(..))
             | Self::RemoveKey(_)
+            | Self::SetGrants(_)
+            | Self::PrepareGrants(_)
             | Self::SetPublic(..) | Self::SetGateway(..)
             | Self::RemoveBucket { .. }
             | Self::Expire(_)

@@ -118,6 +118,33 @@ pub(crate) fn multipart_part(id: &UploadId, number: u32) -> Vec<u8> {
     key(b'P', &[&id.0, &number.to_be_bytes()])
 }
 
+/// Returns the upload that a key of [`multipart_part`] belongs to.
+pub(crate) fn upload_of_part(key: &[u8]) -> Option<UploadId> {
+    key.get(1..)?.first_chunk().copied().map(UploadId)
+}
+
+/// Returns the bucket name that follows the first byte of a key, up to its zero separator.
+pub(crate) fn bucket_in(key: &[u8]) -> Option<BucketName> {
+    BucketName::new(std::str::from_utf8(key.get(1..)?.split(|&byte| byte == 0).next()?).ok()?).ok()
+}
+
+/// Key of the policy for read grants.
+pub(crate) const GRANTS: &[u8] = b"D";
+
+/// Key prefix of the index of what refers to a file.
+pub(crate) fn references(file: &FileId) -> Vec<u8> {
+    key(b'F', &[&file.0])
+}
+
+pub(crate) fn references_in(file: &FileId, bucket: &BucketName) -> Vec<u8> {
+    key(b'F', &[&file.0, bucket.as_str().as_bytes(), &[0]])
+}
+
+/// Key of the reference from the record that is stored under `owner`. It includes that record's type.
+pub(crate) fn reference(file: &FileId, bucket: &BucketName, owner: &[u8]) -> Vec<u8> {
+    [&references_in(file, bucket), &owner[..1], &blake3::hash(owner).as_bytes()[..16]].concat()
+}
+
 pub(crate) fn file(id: &FileId) -> Vec<u8> {
     key(b'f', &[&id.0])
 }

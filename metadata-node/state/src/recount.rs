@@ -13,6 +13,7 @@ use wmall_proto::identity::AuditRecord;
 use wmall_proto::pool::{Bucket, Pool};
 use wmall_proto::{ChunkId, DiskId, FileId, PoolId};
 
+use crate::commands::grants::Policy;
 use crate::commands::multipart::StoredMultipart;
 use crate::derived::{Counters, PoolCounters};
 use crate::keys;
@@ -67,6 +68,9 @@ pub struct Auditor {
     multipart_bytes: BTreeMap<u64, u64>,
     /// Number of objects, noncurrent versions and multipart parts that point to each file.
     names: BTreeMap<FileId, u64>,
+    /// The same according to the index of references, and whether that index is complete.
+    indexed: BTreeMap<FileId, u64>,
+    is_indexed: bool,
     buckets: BTreeMap<String, Bucket>,
     contents: BTreeMap<String, Contents>,
     tickets: BTreeMap<DiskId, u64>,
@@ -141,6 +145,8 @@ impl Auditor {
                 let upload: StoredMultipart = decode(value)?;
                 *self.multipart_bytes.entry(upload.made_at).or_default() += upload.bytes;
             }
+            Some(b'F') => *self.indexed.entry(FileId(digest(1)?)).or_default() += 1,
+            Some(b'D') => self.is_indexed = decode::<Policy>(value)?.cursor.is_none(),
             Some(b'h') => self.events += 1,
             Some(b'w') => self.condemned += 1,
             Some(b'g') => self.groups += decode::<u64>(value)?,
@@ -167,6 +173,11 @@ impl Auditor {
             check(&format!("repair tickets of {disk}"), *count, self.tickets.get(disk).copied().unwrap_or(0));
         }
         check("event log records", c.events.min(wmall_proto::event::MAX_EVENTS), self.events);
+        check(
+            "the index of references matches (1 = yes)",
+            1,
+            u64::from(!self.is_indexed || self.indexed == self.names),
+        );
         check("audit log records", c.acts, self.acts.len() as u64);
         let mut last = [0; 32];
         let broken =

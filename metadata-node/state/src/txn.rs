@@ -70,7 +70,17 @@ impl<'a> Txn<'a> {
 
     /// Returns the first `limit` keys with `prefix`, taking the overlay into account.
     pub(crate) fn first_under(&self, prefix: &[u8], limit: usize) -> Result<Vec<Vec<u8>>, StoreError> {
-        let (mut found, mut after) = (std::collections::BTreeSet::new(), None);
+        self.first_after(prefix, None, limit)
+    }
+
+    /// Like [`Self::first_under`], for the keys that follow `start`.
+    pub(crate) fn first_after(
+        &self,
+        prefix: &[u8],
+        start: Option<&[u8]>,
+        limit: usize,
+    ) -> Result<Vec<Vec<u8>>, StoreError> {
+        let (mut found, mut after) = (std::collections::BTreeSet::new(), start.map(<[u8]>::to_vec));
         let changed = |key: &Vec<u8>| self.pending.get(key).or_else(|| self.kept.get(key));
         while found.len() < limit {
             let page = self.store.scan(prefix, after.as_deref(), PAGE)?;
@@ -82,7 +92,8 @@ impl<'a> Txn<'a> {
         }
         for changes in [&self.kept, &self.pending] {
             let under = changes.range(prefix.to_vec()..).take_while(|(k, _)| k.starts_with(prefix));
-            let stays = under.filter(|(key, _)| changed(key).is_some_and(Option::is_some));
+            let follows = under.filter(|(key, _)| start.is_none_or(|start| key.as_slice() > start));
+            let stays = follows.filter(|(key, _)| changed(key).is_some_and(Option::is_some));
             found.extend(stays.map(|(key, _)| key.clone()));
         }
         Ok(found.into_iter().take(limit).collect())

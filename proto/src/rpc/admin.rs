@@ -108,6 +108,8 @@ pub enum UserCommand {
     RemoveKey(KeyId),
     /// Sets whether anonymous callers of a gateway may read and list a bucket.
     SetPublic(BucketName, bool),
+    /// Turns the enforcement of read grants on or off.
+    SetGrants(bool),
 }
 
 /// A change to the Raft membership of the metadata nodes.

@@ -36,6 +36,7 @@ pub enum CallKind {
     Store,
     GatewayBeat,
     Gateways,
+    GrantKey,
     // Calls to data nodes.
     Challenge = 64,
     ListPieces,
@@ -51,7 +52,7 @@ pub enum CallKind {
 
 impl CallKind {
     /// All call kinds.
-    pub const ALL: [Self; 41] = [
+    pub const ALL: [Self; 42] = [
         Self::Raft,
         Self::GetTopology,
         Self::Read,
@@ -83,6 +84,7 @@ impl CallKind {
         Self::Store,
         Self::GatewayBeat,
         Self::Gateways,
+        Self::GrantKey,
         Self::Challenge,
         Self::ListPieces,
         Self::Attest,
@@ -129,6 +131,7 @@ impl CallKind {
             Self::Store => "store",
             Self::GatewayBeat => "gateway_beat",
             Self::Gateways => "gateways",
+            Self::GrantKey => "grant_key",
             Self::Challenge => "challenge",
             Self::ListPieces => "list_pieces",
             Self::Attest => "attest",

@@ -135,6 +135,11 @@ pub enum Response {
     Leaf(crate::challenge::SliceProof),
     /// Response to [`MetadataRequest::Gateways`].
     Gateways(Vec<crate::health::GatewayStatus>),
+    /// Response to [`MetadataRequest::GrantKey`]. `None` if grants are not enforced.
+    GrantKey(Option<crate::grant::GrantKey>),
+    /// Response to [`Request::Granting`] while grants are enforced: the inner response, and a grant for the start of each
+    /// file in it. The inner response is encoded, so that decoding cannot recurse.
+    Granted(Vec<u8>, Vec<crate::grant::Grant>),
 }
 
 impl TryFrom<Response> for Written {

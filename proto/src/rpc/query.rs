@@ -9,6 +9,7 @@ use crate::capacity::{CapacityPlan, PlannedCapacity};
 use crate::chunk::ChunkView;
 use crate::file::{FilePage, ListEntry, ObjectEntry, ObjectRecord, TrashEntry};
 use crate::grade::{GradesOf, GradesView};
+use crate::grant::{Enforcement, Grant};
 use crate::holdings::Holdings;
 use crate::identity::{AuditRecord, TokenRecord, User};
 use crate::ids::{ChunkId, FileId, PoolId};
@@ -177,6 +178,22 @@ pub enum Query {
     GatewayTokens,
     /// Returns what each disk holds, and the results of its challenges.
     Holdings,
+    /// Returns a read grant for chunks of a file.
+    Grant {
+        /// Id of the file.
+        file: FileId,
+        /// Number of the first chunk.
+        first: u64,
+    },
+    /// Returns a read grant for chunks whose file a restore has lost.
+    Salvage {
+        /// Id of the file.
+        file: FileId,
+        /// The chunks to read.
+        chunks: Vec<ChunkId>,
+    },
+    /// Returns whether read grants are enforced.
+    Enforcement,
 }
 
 /// Response to a [`Query`].
@@ -280,4 +297,8 @@ pub enum QueryReply {
     Parts(Attributes, Vec<Part>, bool),
     /// Response to [`Query::Holdings`].
     Holdings(Holdings),
+    /// Response to [`Query::Grant`] and [`Query::Salvage`]. `None` if grants are not enforced.
+    Grant(Option<Grant>),
+    /// Response to [`Query::Enforcement`].
+    Enforcement(Enforcement),
 }

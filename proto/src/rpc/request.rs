@@ -15,6 +15,7 @@ use crate::access_key::KeyId;
 use crate::attributes::{Attributes, Purpose};
 use crate::error::RpcError;
 use crate::feed::PoolChunk;
+use crate::grant::Pass;
 use crate::health::GatewayReport;
 use crate::ids::{DiskId, IdPage, RequestId};
 use crate::names::{BucketName, ObjectName};
@@ -23,6 +24,11 @@ use crate::receipt::SignedReceipt;
 /// Range of wire tags for calls to data nodes.
 static DATA_TAGS: AllowedEnumVariants =
     AllowedEnumVariants::Range { min: CallKind::Challenge as u32, max: CallKind::ReadLeaf as u32 };
+
+/// Wire tags of the requests that wrap another one.
+const GRANTING: u32 = 128;
+const GRANTED: u32 = 129;
+const PROVEN: u32 = 130;
 
 /// Any request.
 ///
@@ -34,6 +40,12 @@ pub enum Request {
     Metadata(MetadataRequest),
     /// A request to a data node.
     Data(DataRequest),
+    /// A lookup of files whose response should come with read grants. Needs feature level 6, as do the next two.
+    Granting(MetadataRequest),
+    /// A request to a data node, with one pass for each chunk that it names.
+    Granted(Vec<Pass>, DataRequest),
+    /// A [`DataRequest::ClaimPiece`] with a proof of [possession](crate::grant::possession).
+    Proven([u8; 32], PutRequest),
 }
 
 /// Requests to metadata nodes.
@@ -190,6 +202,11 @@ pub enum MetadataRequest {
     GatewayBeat(Option<GatewayReport>),
     /// Returns what the leader knows about the gateways.
     Gateways,
+    /// Returns the key that checks read grants, if they are enforced. Sent by data nodes.
+    GrantKey {
+        /// Whether the key must be the current one. Otherwise any member can respond.
+        linearizable: bool,
+    },
 }
 
 /// Requests to data nodes. Data nodes also serve [`MetadataRequest::GetTopology`],
@@ -224,18 +241,25 @@ impl Request {
     /// Returns the kind of the call.
     pub fn kind(&self) -> CallKind {
         match self {
-            Self::Metadata(request) => request.kind(),
-            Self::Data(request) => request.kind(),
+            Self::Metadata(request) | Self::Granting(request) => request.kind(),
+            Self::Data(request) | Self::Granted(_, request) => request.kind(),
+            Self::Proven(..) => CallKind::ClaimPiece,
         }
     }
 
     /// Returns the number of items in a batch, or 1 for any other call.
     pub fn items(&self) -> usize {
         match self {
-            Self::Metadata(MetadataRequest::WriteBatch(items)) => items.len(),
-            Self::Metadata(MetadataRequest::Resolve(items)) => items.len(),
-            Self::Data(DataRequest::PutBatch(items)) => items.len(),
-            Self::Data(DataRequest::ReadBatch(items)) => items.len(),
+            Self::Metadata(MetadataRequest::WriteBatch(items))
+            | Self::Granting(MetadataRequest::WriteBatch(items)) => items.len(),
+            Self::Metadata(MetadataRequest::Resolve(items))
+            | Self::Granting(MetadataRequest::Resolve(items)) => items.len(),
+            Self::Data(DataRequest::PutBatch(items)) | Self::Granted(_, DataRequest::PutBatch(items)) => {
+                items.len()
+            }
+            Self::Data(DataRequest::ReadBatch(items)) | Self::Granted(_, DataRequest::ReadBatch(items)) => {
+                items.len()
+            }
             _ => 1,
         }
     }
@@ -276,6 +300,7 @@ impl MetadataRequest {
             Self::Store { .. } => CallKind::Store,
             Self::GatewayBeat(_) => CallKind::GatewayBeat,
             Self::Gateways => CallKind::Gateways,
+            Self::GrantKey { .. } => CallKind::GrantKey,
         }
     }
 }
@@ -354,6 +379,9 @@ impl Encode for Request {
         match self {
             Self::Metadata(request) => request.encode(encoder),
             Self::Data(request) => request.encode(encoder),
+            Self::Granting(request) => (GRANTING, request).encode(encoder),
+            Self::Granted(passes, request) => (GRANTED, passes, request).encode(encoder),
+            Self::Proven(proof, request) => (PROVEN, proof, request).encode(encoder),
         }
     }
 }
@@ -362,10 +390,16 @@ impl<C> Decode<C> for Request {
     fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<Self, DecodeError> {
         // Only peek at the tag, because the chosen enum decodes it again. Both reject a truncated tag.
         let tag = decoder.reader().peek_read(4).and_then(|bytes| bytes.first_chunk());
-        if tag.is_some_and(|tag| u32::from_le_bytes(*tag) >= CallKind::Challenge as u32) {
-            return DataRequest::decode(decoder).map(Self::Data);
+        match tag.map_or(0, |tag| u32::from_le_bytes(*tag)) {
+            GRANTING => Decode::decode(decoder).map(|(_, request): (u32, _)| Self::Granting(request)),
+            GRANTED => Decode::decode(decoder)
+                .map(|(_, passes, request): (u32, _, _)| Self::Granted(passes, request)),
+            PROVEN => {
+                Decode::decode(decoder).map(|(_, proof, request): (u32, _, _)| Self::Proven(proof, request))
+            }
+            tag if tag >= CallKind::Challenge as u32 => DataRequest::decode(decoder).map(Self::Data),
+            _ => MetadataRequest::decode(decoder).map(Self::Metadata),
         }
-        MetadataRequest::decode(decoder).map(Self::Metadata)
     }
 }
 

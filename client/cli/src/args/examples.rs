@@ -82,6 +82,7 @@ const EXAMPLES: &[&str] = &[
     "wmall --config gateway.toml gateway check-config",
     "wmall --config gateway.toml gateway show-config",
     "wmall user ls",
+    "wmall user grants on",
     "wmall user set alice blocks:write logs:read",
     "WMALL_TOKEN=$TOKEN wmall user init --dir ~/.config/wmall",
     "wmall audit --follow -o jsonl",

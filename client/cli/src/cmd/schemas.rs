@@ -134,6 +134,7 @@ fn of_operators(all: &mut Outputs) {
     all.add::<super::cluster::keys::NewKey>(&["key create"]);
     all.add::<Vec<wmall_proto::access_key::AccessKey>>(&["key ls"]);
     all.add::<Vec<User>>(&["user ls"]);
+    all.add::<super::cluster::grants::GrantStatus>(&["user grants"]);
     all.add::<Vec<AuditRecord>>(&["audit"]);
     all.add::<super::migrate::Report>(&["migrate"]);
     all.add::<upgrade::Releases>(&["upgrade status"]);

@@ -174,8 +174,13 @@ pub(super) async fn concatenate(
         for (number, (file, pool)) in files.iter().enumerate() {
             let (pool, is_last) = (pool.unwrap_or(writer.pool()), number + 1 == files.len());
             let shared = if may_share { writer.share(file, pool, is_last).await.s3()? } else { 0 };
-            let mut parts =
-                call.gateway.content.stream(file.clone(), pool, shared..file.size(), Budget::Reserved);
+            let mut parts = call.gateway.content.stream(
+                call.client(),
+                file.clone(),
+                pool,
+                shared..file.size(),
+                Budget::Reserved,
+            );
             while let Some(bytes) = parts.next().await {
                 writer.write(&bytes?).await.s3()?;
             }

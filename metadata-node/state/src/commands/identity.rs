@@ -93,6 +93,9 @@ impl Context<'_> {
             if known.is_none() || !token.scopes.is_empty() {
                 let scopes = token.scopes.clone();
                 self.txn.put(keys::user(&name), &User { name: name.clone(), scopes });
+                if known.is_some() {
+                    self.void_grants()?;
+                }
             }
         }
         self.record_holder(token.role, &name)?;

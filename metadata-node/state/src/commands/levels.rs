@@ -1,6 +1,6 @@
 //! Raises the cluster's feature level, and checks that releases and commands are compatible with it.
 
-use wmall_proto::release::{BATCHES, GATEWAYS, IMPORTS, Release, VIEWERS};
+use wmall_proto::release::{BATCHES, GATEWAYS, GRANTS, IMPORTS, Release, VIEWERS};
 use wmall_proto::rpc::{NameCommand, Registration, Response};
 use wmall_proto::{ErrorCode, NodeName, Role, RpcError};
 
@@ -43,6 +43,10 @@ impl Context<'_> {
             return Err(RpcError::new(ErrorCode::Unsafe, reason)
                 .hint("upgrade the node first; `wmall upgrade status` lists each node's release")
                 .into());
+        }
+        if present == 0 && level >= GRANTS {
+            // A new cluster has no clients of earlier releases.
+            self.set_grants(true)?;
         }
         self.derived.counters.feature_level = level;
         Ok(Response::Done)
@@ -94,6 +98,12 @@ impl State {
     pub fn check_gateways(&self) -> Result<(), RpcError> {
         self.wait_for_level()?;
         self.require_level(GATEWAYS, "gateways, access keys and public buckets")
+    }
+
+    /// Like [`Self::check_role`], for turning read grants on or off.
+    pub fn check_grants(&self) -> Result<(), RpcError> {
+        self.wait_for_level()?;
+        self.require_level(GRANTS, "read grants")
     }
 
     /// Like [`Self::check_role`], for commands that earlier releases cannot decode.

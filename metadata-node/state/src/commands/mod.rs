@@ -6,6 +6,7 @@ pub(crate) mod buckets;
 pub(crate) mod commit;
 mod gateways;
 pub(crate) mod gc;
+pub(crate) mod grants;
 pub(crate) mod identity;
 mod import;
 pub(crate) mod levels;

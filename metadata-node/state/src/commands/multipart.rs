@@ -110,7 +110,9 @@ impl Context<'_> {
         if let Some(replaced) = self.txn.get::<Part>(&key)? {
             bytes -= replaced.size;
             self.change_references(&replaced.file, -1)?;
+            self.index_reference((&place.0, &key), &replaced.file, false)?;
         }
+        self.index_reference((&place.0, &key), &file.id, true)?;
         self.txn
             .put(key, &Part { number, file: file.id, size: file.size, modified_ms: self.now_ms, attributes });
         self.charge_multipart(&mut upload, bytes)?;
@@ -123,7 +125,8 @@ impl Context<'_> {
         let Some(mut upload) = self.txn.get::<StoredMultipart>(&keys::multipart(id))? else { return Ok(()) };
         self.txn.remove(keys::listed_multipart(upload.made_at, &upload.place.1, id));
         self.charge_multipart(&mut upload, 0)?;
-        let parts = self.txn.first_under(&keys::parts_of(id), PARTS_PER_STEP)?;
+        let (parts, bucket) =
+            (self.txn.first_under(&keys::parts_of(id), PARTS_PER_STEP)?, upload.place.0.clone());
         if parts.len() < PARTS_PER_STEP {
             self.txn.remove(keys::due(upload.due_ms, &Due::Multipart(*id)));
             self.txn.remove(keys::multipart(id));
@@ -133,6 +136,7 @@ impl Context<'_> {
         for key in parts {
             if let Some(part) = self.txn.get::<Part>(&key)? {
                 self.change_references(&part.file, -1)?;
+                self.index_reference((&bucket, &key), &part.file, false)?;
             }
             self.txn.remove(key);
         }

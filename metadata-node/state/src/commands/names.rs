@@ -105,7 +105,9 @@ impl Context<'_> {
         record.bytes += size;
         if before.as_ref().map(|o| o.file) != Some(file) {
             self.change_references(&file, 1)?;
+            self.index_reference((bucket, &key), &file, true)?;
             if let Some(old) = before {
+                self.index_reference((bucket, &key), &old.file, false)?;
                 self.keep_version(&mut record, name, old)?;
             }
         }
@@ -128,6 +130,7 @@ impl Context<'_> {
         let object = object.ok_or_else(missing)?;
         check_condition(bucket, name, Some(&object), condition)?;
         check_retention(&record, name, &object, self.now_ms)?;
+        self.index_reference((bucket, &key), &object.file, false)?;
         self.txn.remove(key);
         lower(&mut record.objects, 1);
         lower(&mut record.bytes, object.size);
@@ -171,7 +174,9 @@ impl Context<'_> {
         while self.txn.get::<TrashRecord>(&keys::trash(&bucket.name, name, version))?.is_some() {
             version += 1;
         }
-        self.txn.put(keys::trash(&bucket.name, name, version), record);
+        let key = keys::trash(&bucket.name, name, version);
+        self.index_reference((&bucket.name, &key), &record.object.file, true)?;
+        self.txn.put(key, record);
         self.txn.put(keys::due(record.due_ms, &Due::Trash(bucket.name.clone(), name.clone(), version)), &());
         bucket.trash += 1;
         bucket.trash_bytes = bucket.trash_bytes.saturating_add(record.object.size);
@@ -234,6 +239,7 @@ impl Context<'_> {
         let key = keys::trash(bucket, name, version);
         let Some(trash) = self.txn.get::<TrashRecord>(&key)? else { return Ok(()) };
         self.move_attributes(&key, None)?;
+        self.index_reference((bucket, &key), &trash.object.file, false)?;
         self.txn.remove(key);
         self.txn.remove(keys::due(trash.due_ms, &Due::Trash(bucket.clone(), name.clone(), version)));
         if let Some(mut record) = self.txn.get::<Bucket>(&keys::bucket(bucket))? {

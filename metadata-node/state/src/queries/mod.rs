@@ -5,6 +5,7 @@ pub(crate) mod challenge_targets;
 mod delimited;
 mod gateway;
 pub(crate) mod grades;
+mod grants;
 pub(crate) mod missing;
 pub(crate) mod places;
 pub(crate) mod ranges;
@@ -144,6 +145,10 @@ impl State {
                 let (pairs, more) = self.page(keys::EVENTS, after.as_deref(), *limit)?;
                 let events = pairs.iter().map(|(_, value)| decode(value)).collect::<Result<_, _>>()?;
                 Ok(QueryReply::Events { events, more })
+            }
+            Query::Enforcement => Ok(QueryReply::Enforcement(self.enforcement()?)),
+            Query::Grant { .. } | Query::Salvage { .. } => {
+                Err(RpcError::internal("a grant depends on its caller").into())
             }
             // Only the leader knows which nodes are responsive.
             Query::Drain(_)

@@ -5,6 +5,7 @@ mod crash;
 mod dump;
 mod garbage;
 mod gateway;
+mod grants;
 mod identity;
 mod levels;
 mod moves;

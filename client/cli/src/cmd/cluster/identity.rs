@@ -10,6 +10,7 @@ use wmall_proto::identity::{Scope, TokenId, TokenRecord, User};
 use wmall_proto::join::JoinToken;
 use wmall_proto::{NodeName, Role};
 
+use super::grants::{self, Switch};
 use crate::cmd::context::Context;
 use crate::cmd::nodes::join;
 use crate::cmd::parse::parse_duration;
@@ -95,6 +96,14 @@ pub(crate) enum UserCommand {
         name: NodeName,
         /// Permissions to grant: BUCKET:read, BUCKET:write or BUCKET:admin. Use * as BUCKET for all buckets.
         scopes: Vec<Scope>,
+    },
+    /// Show or change whether data nodes serve users only with a read grant.
+    ///
+    /// With grants, scopes also apply to reads by CID. Upgrade all clients, gateways and validators first: those of
+    /// earlier releases cannot read while grants are on.
+    Grants {
+        /// The new setting.
+        setting: Option<Switch>,
     },
     /// Join the cluster as a user, with a token.
     ///
@@ -214,6 +223,7 @@ pub(crate) async fn revoke(context: &Context, name: NodeName, role: Option<Role>
 pub(crate) async fn user(context: &Context, command: UserCommand) -> Result<(), Failure> {
     match command {
         UserCommand::Init { join: token, dir } => join::user(&token, &dir).await,
+        UserCommand::Grants { setting } => grants::run(context, setting).await,
         UserCommand::Ls => {
             let store = context.connect().await?;
             let users = store.users().await?;

@@ -4,6 +4,7 @@ pub(crate) mod audit;
 pub(crate) mod capacity;
 pub(crate) mod drain;
 pub(crate) mod events;
+pub(crate) mod grants;
 pub(crate) mod growth;
 pub(crate) mod health;
 pub(crate) mod identity;

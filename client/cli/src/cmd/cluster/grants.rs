@@ -1,0 +1,49 @@
+//! `wmall user grants`.
+
+use std::time::{Duration, Instant};
+
+use clap::ValueEnum;
+use schemars::JsonSchema;
+use serde::Serialize;
+use wmall_proto::grant::Enforcement;
+
+use crate::cmd::context::Context;
+use crate::exit::Failure;
+
+/// How long `on` waits for the existing objects to be indexed.
+const INDEX_WAIT: Duration = Duration::from_secs(10);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Switch {
+    /// Enforce grants, once the existing objects are indexed.
+    On,
+    /// Let any user read any file whose CID it knows.
+    Off,
+}
+
+/// Whether read grants are enforced.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct GrantStatus {
+    grants: Enforcement,
+}
+
+pub(super) async fn run(context: &Context, setting: Option<Switch>) -> Result<(), Failure> {
+    let (store, started) = (context.connect().await?, Instant::now());
+    if let Some(setting) = setting {
+        store.enforce_grants(setting == Switch::On).await?;
+    }
+    let mut grants = store.enforcement().await?;
+    while grants == Enforcement::Indexing && setting.is_some() && started.elapsed() < INDEX_WAIT {
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        grants = store.enforcement().await?;
+    }
+    store.close().await;
+    context.format.print(&GrantStatus { grants }, |status| {
+        match status.grants {
+            Enforcement::On => "on: users read only the files of buckets on which they have a scope",
+            Enforcement::Off => "off: any user can read any file whose CID it knows",
+            Enforcement::Indexing => "not on yet: the metadata nodes are indexing the existing objects",
+        }
+        .into()
+    })
+}

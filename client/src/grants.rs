@@ -1,0 +1,135 @@
+//! A client's cache of read grants.
+//!
+//! Once a client knows that the cluster enforces grants, each lookup of a file also returns the grant for its start, so
+//! reading a small file takes no additional request.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use wmall_manifest::Manifest;
+use wmall_proto::grant::{GRANT_CHUNKS, Grant, Pass, needs_grant};
+use wmall_proto::rpc::{DataRequest, MetadataRequest, Query, Request, Response};
+use wmall_proto::{ChunkId, FileId, Role, RpcError, codec};
+
+/// The number of tags at which the cache starts a new generation, and drops the one before.
+const GENERATION_TAGS: usize = 2048;
+
+/// A chunk's place in its file. The manifest blocks are numbered after the last chunk.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Origin {
+    pub(crate) file: FileId,
+    pub(crate) number: u64,
+}
+
+impl Origin {
+    /// Returns a chunk of a file with its origin.
+    pub(crate) fn chunk(manifest: &Manifest, number: usize) -> (ChunkId, Self) {
+        (manifest.chunks()[number], Self { file: manifest.id(), number: number as u64 })
+    }
+
+    /// Returns the number of the first chunk in this chunk's grant.
+    pub(crate) fn first(self) -> u64 {
+        self.number - self.number % GRANT_CHUNKS
+    }
+
+    pub(crate) fn pass_in(self, grant: &Grant) -> Option<Pass> {
+        grant.pass((self.number - self.first()) as usize)
+    }
+}
+
+#[derive(Default)]
+struct Cache {
+    /// The grants by file and first chunk, newer generation first.
+    generations: [HashMap<(FileId, u64), Grant>; 2],
+    tags: usize,
+}
+
+/// The grants of one client.
+pub(crate) struct Grants {
+    /// False for an operator.
+    pub(crate) applies: bool,
+    /// Whether the cluster enforces grants, if known. Clients that act for access keys share it.
+    are_enforced: Arc<Mutex<Option<bool>>>,
+    cache: Mutex<Cache>,
+    /// Held while a grant is requested, so that the chunks of one download share the request.
+    pub(crate) requesting: tokio::sync::Mutex<()>,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Returns a request to a data node with its passes, if there are any.
+pub(crate) fn showing(passes: impl IntoIterator<Item = Pass>, request: DataRequest) -> Request {
+    let passes = Vec::from_iter(passes);
+    if passes.is_empty() { request.into() } else { Request::Granted(passes, request) }
+}
+
+impl Grants {
+    pub(crate) fn new(role: Role) -> Self {
+        let (are_enforced, cache, requesting) = Default::default();
+        Self { applies: needs_grant(role), are_enforced, cache, requesting }
+    }
+
+    /// Returns an empty cache for another caller of the same cluster.
+    pub(crate) fn sibling(&self) -> Self {
+        let (cache, requesting) = Default::default();
+        Self { applies: self.applies, are_enforced: self.are_enforced.clone(), cache, requesting }
+    }
+
+    pub(crate) fn are_enforced(&self) -> Option<bool> {
+        if self.applies { *lock(&self.are_enforced) } else { Some(false) }
+    }
+
+    pub(crate) fn set_enforced(&self, are_enforced: bool) {
+        *lock(&self.are_enforced) = Some(are_enforced);
+    }
+
+    pub(crate) fn cached(&self, origin: Origin) -> Option<Pass> {
+        let key = (origin.file, origin.first());
+        lock(&self.cache).generations.iter().find_map(|grants| origin.pass_in(grants.get(&key)?))
+    }
+
+    pub(crate) fn insert(&self, first: u64, grant: Grant) {
+        let mut cache = lock(&self.cache);
+        if cache.tags >= GENERATION_TAGS {
+            cache.generations.swap(0, 1);
+            cache.generations[0].clear();
+            cache.tags = 0;
+        }
+        cache.tags += grant.tags.len() + 1;
+        cache.generations[0].insert((grant.file, first), grant);
+    }
+
+    /// Drops the grant of a pass that a data node has rejected. Returns whether a new grant could help.
+    pub(crate) fn reject(&self, origin: Origin, pass: Option<Pass>) -> bool {
+        let key = (origin.file, origin.first());
+        for grants in &mut lock(&self.cache).generations {
+            if grants.get(&key).is_some_and(|grant| origin.pass_in(grant) == pass) {
+                grants.remove(&key);
+            }
+        }
+        // A node has other reasons to deny a call too, so the metadata nodes are asked again.
+        lock(&self.are_enforced).take_if(|are_enforced| !*are_enforced);
+        self.applies
+    }
+
+    /// Returns whether the response to a request should come with grants.
+    pub(crate) fn come_with(&self, request: &Request) -> bool {
+        let is_lookup = match request {
+            Request::Metadata(MetadataRequest::Resolve(names)) => !names.is_empty(),
+            Request::Metadata(MetadataRequest::Read { query, .. }) => {
+                matches!(query, Query::File { first: 0, .. } | Query::Object { .. } | Query::Described(..))
+            }
+            _ => false,
+        };
+        is_lookup && self.are_enforced() == Some(true)
+    }
+
+    /// Caches the grants that came with a response, and returns the response without them.
+    pub(crate) fn receive(&self, response: Response) -> Result<Response, RpcError> {
+        let Response::Granted(inner, grants) = response else { return Ok(response) };
+        grants.into_iter().for_each(|grant| self.insert(0, grant));
+        codec::decode(&inner).map_err(RpcError::internal)
+    }
+}

@@ -1,0 +1,127 @@
+//! Requests read grants, and renews one when a data node rejects it.
+
+use std::time::Duration;
+
+use wmall_proto::grant::{Enforcement, Grant, Pass};
+use wmall_proto::rpc::{MetadataRequest, Query, QueryReply, Response, UserCommand};
+use wmall_proto::{ErrorCode, FileId, RpcError};
+
+use crate::error::ClientError;
+use crate::grants::Origin;
+use crate::store::{Client, ClientInner, unexpected};
+
+/// How long the leader has to respond before any member is asked.
+const LEADER_TIMEOUT: Duration = Duration::from_millis(500);
+
+impl Client {
+    /// Returns whether the cluster enforces read grants.
+    ///
+    /// # Errors
+    ///
+    /// `Denied` unless the caller is an operator or a viewer.
+    pub async fn enforcement(&self) -> Result<Enforcement, ClientError> {
+        match self.inner.read(Query::Enforcement).await? {
+            QueryReply::Enforcement(enforcement) => Ok(enforcement),
+            _ => Err(unexpected().into()),
+        }
+    }
+
+    /// Turns the enforcement of read grants on or off. While it is on, clients of earlier releases cannot read.
+    ///
+    /// # Errors
+    ///
+    /// `Unsupported` below feature level 6.
+    pub async fn enforce_grants(&self, is_enforced: bool) -> Result<(), ClientError> {
+        self.administer(UserCommand::SetGrants(is_enforced)).await
+    }
+
+    /// Checks that this client may still read a file. Use it before serving the file's bytes from a cache.
+    ///
+    /// # Errors
+    ///
+    /// `Denied` or `NotFound` if it may not.
+    pub async fn check_access(&self, file: FileId) -> Result<(), ClientError> {
+        let query = Query::Grant { file, first: 0 };
+        let request = MetadataRequest::Read { linearizable: true, query: query.clone() }.into();
+        // The leader's denial is final. Otherwise every member would be asked, and a dead one would delay the result.
+        match self.inner.members.call_once(&self.inner.wrap(&request), LEADER_TIMEOUT).await {
+            Ok(_) => Ok(()),
+            Err(error) if error.code == ErrorCode::Denied => Err(error.into()),
+            Err(_) => Ok(self.inner.request_grant(query).await.map(drop)?),
+        }
+    }
+}
+
+impl ClientInner {
+    /// Returns `None` if the cluster does not enforce grants. Asks the leader, whose key is current, and without one any
+    /// member.
+    pub(crate) async fn request_grant(&self, query: Query) -> Result<Option<Grant>, RpcError> {
+        let request = MetadataRequest::Read { linearizable: true, query: query.clone() }.into();
+        let reply =
+            match self.members.open(&self.wrap(&request), LEADER_TIMEOUT).await.map(|reply| reply.response) {
+                Ok(Response::Read(reply)) => Ok(reply),
+                Ok(_) => Err(unexpected()),
+                Err(error) if !error.code.is_transient() => Err(error),
+                Err(_) => match self.read_stale(query.clone()).await {
+                    Err(error) if error.code == ErrorCode::NotFound => self.read(query).await,
+                    reply => reply,
+                },
+            };
+        let grant = match reply {
+            Ok(QueryReply::Grant(grant)) => grant,
+            // An earlier release cannot decode the query.
+            Err(error) if error.code == ErrorCode::BadRequest => None,
+            Ok(_) => return Err(unexpected()),
+            Err(error) => return Err(error),
+        };
+        self.grants.set_enforced(grant.is_some());
+        Ok(grant)
+    }
+
+    /// Returns the pass for a chunk, or `None` if the client needs none.
+    pub(crate) async fn pass(&self, origin: Origin) -> Result<Option<Pass>, RpcError> {
+        let known = || match self.grants.are_enforced() {
+            Some(false) => Some(None),
+            _ => self.grants.cached(origin).map(Some),
+        };
+        if let Some(pass) = known() {
+            return Ok(pass);
+        }
+        let _one_at_a_time = self.grants.requesting.lock().await;
+        if let Some(pass) = known() {
+            return Ok(pass);
+        }
+        let query = Query::Grant { file: origin.file, first: origin.first() };
+        let grant = match Box::pin(self.request_grant(query)).await {
+            // The data nodes can serve a cluster without grants, even if no metadata node is reachable.
+            Err(error) if error.code.is_transient() && self.grants.are_enforced().is_none() => {
+                self.grants.set_enforced(false);
+                None
+            }
+            grant => grant?,
+        };
+        let pass = grant.as_ref().and_then(|grant| origin.pass_in(grant));
+        grant.into_iter().for_each(|grant| self.grants.insert(origin.first(), grant));
+        Ok(pass)
+    }
+
+    /// Makes a call to a data node with a chunk's pass. If the node rejects it, calls once more with a new one.
+    pub(crate) async fn with_pass<T, F: Future<Output = Result<T, RpcError>>>(
+        &self,
+        origin: Origin,
+        call: impl Fn(Option<Pass>) -> F,
+    ) -> Result<T, RpcError> {
+        let mut may_retry = true;
+        loop {
+            let pass = self.pass(origin).await?;
+            match call(pass).await {
+                Err(error)
+                    if error.code == ErrorCode::Denied && self.grants.reject(origin, pass) && may_retry =>
+                {
+                    may_retry = false;
+                }
+                result => return result,
+            }
+        }
+    }
+}

@@ -1,0 +1,125 @@
+//! Follows the cluster's key for read grants.
+//!
+//! The key is never written to disk. A marker file records that grants are enforced, so that a node which starts while
+//! no metadata node is reachable does not serve everyone.
+
+use std::path::PathBuf;
+use std::sync::{Arc, PoisonError, RwLock};
+use std::time::{Duration, Instant};
+
+use wmall_proto::grant::GrantKey;
+use wmall_proto::rpc::{MetadataRequest, Response};
+use wmall_proto::{ErrorCode, RpcError};
+use wmall_runtime::folder::write_durably;
+use wmall_transport::Members;
+
+const MARKER: &str = "grants-enforced";
+/// Interval between requests for the key. It bounds how long a removed permission still works.
+const POLL: Duration = Duration::from_secs(1);
+/// Minimum interval between requests, since any caller can cause one.
+const MIN_INTERVAL: Duration = Duration::from_millis(50);
+const TIMEOUT: Duration = Duration::from_millis(700);
+
+#[derive(Clone)]
+enum Known {
+    /// The node has not asked yet.
+    Nothing,
+    Open,
+    /// Without a key, no metadata node has responded since the start.
+    Enforced(Option<GrantKey>),
+}
+
+pub(crate) struct GrantKeys {
+    metadata: Arc<Members>,
+    directory: PathBuf,
+    known: RwLock<Known>,
+    /// When the last request started. Held during a request.
+    asked: tokio::sync::Mutex<Option<Instant>>,
+}
+
+impl GrantKeys {
+    /// `directory` is for the marker file.
+    pub(crate) fn new(metadata: Arc<Members>, directory: PathBuf) -> Self {
+        let known = if directory.join(MARKER).exists() { Known::Enforced(None) } else { Known::Nothing };
+        Self { metadata, directory, known: known.into(), asked: None.into() }
+    }
+
+    /// Polls until aborted.
+    pub(crate) async fn follow(self: Arc<Self>) {
+        let mut ticks = tokio::time::interval(POLL);
+        ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        loop {
+            ticks.tick().await;
+            self.refresh().await;
+        }
+    }
+
+    fn known(&self) -> Known {
+        self.known.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Returns the key if grants are enforced. Asks first if the caller has shown a grant of a later `epoch`.
+    pub(crate) async fn get(&self, epoch: u64) -> Result<Option<GrantKey>, RpcError> {
+        match self.known() {
+            Known::Open => return Ok(None),
+            Known::Enforced(Some(key)) if key.epoch >= epoch => return Ok(Some(key)),
+            _ => self.refresh().await,
+        }
+        match self.known() {
+            Known::Enforced(None) => {
+                let reason =
+                    "this data node has reached no metadata node yet, so it cannot check read grants";
+                Err(RpcError::new(ErrorCode::Busy, reason).hint("try again"))
+            }
+            Known::Enforced(key) => Ok(key),
+            Known::Nothing | Known::Open => Ok(None),
+        }
+    }
+
+    async fn refresh(&self) {
+        let needed_at = Instant::now();
+        let mut asked = self.asked.lock().await;
+        match *asked {
+            Some(at) if at >= needed_at => return,
+            Some(at) => tokio::time::sleep(MIN_INTERVAL.saturating_sub(at.elapsed())).await,
+            None => {}
+        }
+        *asked = Some(Instant::now());
+        let next = self.ask().await;
+        let is_enforced = matches!(next, Known::Enforced(_));
+        *self.known.write().unwrap_or_else(PoisonError::into_inner) = next;
+        if is_enforced != self.directory.join(MARKER).exists() {
+            self.mark(is_enforced).await;
+        }
+    }
+
+    /// Only the leader can turn enforcement off or go back to an earlier key, as it does after a restore.
+    async fn ask(&self) -> Known {
+        let request = |linearizable| MetadataRequest::GrantKey { linearizable }.into();
+        match self.metadata.open(&request(true), TIMEOUT).await.map(|reply| reply.response) {
+            Ok(Response::GrantKey(key)) => return key.map_or(Known::Open, |key| Known::Enforced(Some(key))),
+            // The cluster runs a release without grants.
+            Err(error) if error.code == ErrorCode::BadRequest => return Known::Open,
+            _ => {}
+        }
+        match (self.metadata.call_around(&request(false), TIMEOUT).await, self.known()) {
+            (Ok(Response::GrantKey(Some(new))), Known::Enforced(Some(old))) if new.epoch <= old.epoch => {
+                Known::Enforced(Some(old))
+            }
+            (Ok(Response::GrantKey(Some(new))), _) => Known::Enforced(Some(new)),
+            (_, Known::Nothing) => Known::Open,
+            (_, known) => known,
+        }
+    }
+
+    async fn mark(&self, is_enforced: bool) {
+        let directory = self.directory.clone();
+        let write = move || match is_enforced {
+            true => write_durably(&directory, MARKER, b"", 0o644),
+            false => std::fs::remove_file(directory.join(MARKER)),
+        };
+        if let Ok(Err(error)) = tokio::task::spawn_blocking(write).await {
+            tracing::warn!(name: "the_grant_marker_was_not_saved", %error, "cannot record whether read grants are enforced");
+        }
+    }
+}

@@ -1,0 +1,33 @@
+//! Separates a request from the grants or the proof that wrap it.
+
+use wmall_proto::grant::Pass;
+use wmall_proto::rpc::{DataRequest, MetadataRequest, Request};
+
+/// What a caller shows with a request.
+#[derive(Default)]
+pub(super) struct Shown {
+    /// One pass per chunk of the request.
+    pub(super) passes: Vec<Pass>,
+    /// For a claim, the proof that the caller has the piece.
+    pub(super) possession: Option<[u8; 32]>,
+}
+
+/// A request without its wrapper.
+pub(super) enum Call {
+    Data(DataRequest, Shown),
+    Other(MetadataRequest),
+}
+
+impl Call {
+    pub(super) fn of(request: Request) -> Self {
+        match request {
+            Request::Data(request) => Self::Data(request, Shown::default()),
+            Request::Granted(passes, request) => Self::Data(request, Shown { passes, possession: None }),
+            Request::Proven(proof, claim) => Self::Data(
+                DataRequest::ClaimPiece(claim),
+                Shown { passes: Vec::new(), possession: Some(proof) },
+            ),
+            Request::Metadata(request) | Request::Granting(request) => Self::Other(request),
+        }
+    }
+}

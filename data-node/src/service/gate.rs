@@ -1,0 +1,72 @@
+//! Checks a user's read grants before a request reaches the disks.
+
+use wmall_proto::feed::PoolChunk;
+use wmall_proto::grant::{needs_grant, possession};
+use wmall_proto::rpc::batch::{MAX_DATA_ITEMS, check_limit};
+use wmall_proto::rpc::{DataRequest, PutRequest};
+use wmall_proto::{ErrorCode, RpcError};
+use wmall_transport::Holder;
+
+use super::call::Shown;
+use super::{Service, turn};
+
+impl Service {
+    pub(super) async fn admit(
+        &self,
+        caller: &Holder,
+        request: &DataRequest,
+        shown: &Shown,
+    ) -> Result<(), RpcError> {
+        let chunks = match request {
+            _ if !needs_grant(caller.role) => return Ok(()),
+            DataRequest::ReadPiece(read) | DataRequest::ReadLeaf(read) => vec![read.chunk],
+            DataRequest::ReadBatch(reads) => {
+                check_limit("items", reads.len(), MAX_DATA_ITEMS)?;
+                reads.iter().map(|read| read.chunk).collect()
+            }
+            DataRequest::CheckPiece(check) => vec![check.chunk],
+            DataRequest::Attest(attest) => vec![attest.chunk],
+            DataRequest::ClaimPiece(claim) => return self.admit_claim(caller, claim, shown.possession).await,
+            // A put has the bytes, and the role table keeps users from the other two.
+            DataRequest::Put(_)
+            | DataRequest::PutBatch(_)
+            | DataRequest::Challenge(_)
+            | DataRequest::ListPieces(_) => {
+                return Ok(());
+            }
+        };
+        let epoch = shown.passes.iter().map(|pass| pass.epoch).max().unwrap_or(0);
+        let Some(key) = self.grants.get(epoch).await? else { return Ok(()) };
+        if shown.passes.len() != chunks.len() {
+            return Err(RpcError::new(ErrorCode::Denied, "this cluster serves users only with a read grant")
+                .hint("upgrade the client to release 0.2.0 or later"));
+        }
+        let now_ms = self.puts.now_ms();
+        shown.passes.iter().zip(&chunks).try_for_each(|(pass, chunk)| key.check(pass, caller, chunk, now_ms))
+    }
+
+    /// A receipt lets its holder commit the chunk into a file of its own, and so read it.
+    async fn admit_claim(
+        &self,
+        caller: &Holder,
+        claim: &PutRequest,
+        proof: Option<[u8; 32]>,
+    ) -> Result<(), RpcError> {
+        if self.grants.get(0).await?.is_none() {
+            return Ok(());
+        }
+        let found = self.find(&PoolChunk { pool: claim.pool, chunk: claim.chunk }, None, Some(claim.slot))?;
+        let (disk, piece) = found
+            .ok_or_else(|| RpcError::not_found(format!("piece of chunk {} on this node", claim.chunk)))?;
+        let denied =
+            || RpcError::new(ErrorCode::Denied, "a claim must prove that the caller has the piece's bytes");
+        let (proof, turn, caller) =
+            (proof.ok_or_else(denied)?, turn(&self.rooms.checks, caller).await?, caller.clone());
+        let is_proven = tokio::task::spawn_blocking(move || {
+            let _turn = turn;
+            disk.read(&piece, 0, piece.length as usize)
+                .is_ok_and(|bytes| possession(&caller, &bytes) == proof)
+        });
+        if is_proven.await.map_err(RpcError::internal)? { Ok(()) } else { Err(denied()) }
+    }
+}

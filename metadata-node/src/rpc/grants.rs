@@ -1,0 +1,128 @@
+//! Issues read grants, and restricts reads by file id to the callers who would get one.
+
+use wmall_proto::file::FilePage;
+use wmall_proto::grant::{GRANT_CHUNKS, Grant, GrantKey, needs_grant};
+use wmall_proto::identity::Actor;
+use wmall_proto::rpc::batch::check_limit;
+use wmall_proto::rpc::{Query, QueryReply, Response};
+use wmall_proto::{ChunkId, ErrorCode, FileId, Role, RpcError, codec};
+use wmall_state::QueryError;
+
+use super::caller::{Caller, Via};
+use super::{Service, store_failed};
+
+fn pages(response: &Response) -> Vec<&FilePage> {
+    match response {
+        Response::Read(QueryReply::File(file) | QueryReply::Object { file, .. }) => vec![file],
+        Response::Read(QueryReply::Described(found)) => vec![&found.file],
+        Response::Resolved(all) => all.iter().flatten().map(|found| &found.file).collect(),
+        _ => Vec::new(),
+    }
+}
+
+impl Service {
+    pub(super) fn grant_key(&self) -> Result<Option<GrantKey>, RpcError> {
+        self.state.grant_key().map_err(|e| store_failed(&e))
+    }
+
+    pub(super) async fn current_grant_key(&self, linearizable: bool) -> Result<Response, RpcError> {
+        if linearizable {
+            self.reads.wait().await?;
+        }
+        self.grant_key().map(Response::GrantKey)
+    }
+
+    fn grant(&self, (key, to): (&GrantKey, &Actor), file: FileId, chunks: &[ChunkId]) -> Grant {
+        // The cluster clock of a member that restarted without a leader lags, and its grants would have expired.
+        key.grant(to, file, chunks, self.clock.now_ms().max(wmall_runtime::clock::now_ms()))
+    }
+
+    /// Adds a grant for the start of each file in a response, which the caller was allowed to get.
+    pub(super) fn with_grants(&self, issue: (&GrantKey, &Actor), response: Response) -> Response {
+        let starts = pages(&response).into_iter().filter(|page| page.first == 0);
+        let grants = starts.map(|page| self.grant(issue, page.id, &page.chunks)).collect();
+        Response::Granted(codec::encode(&response), grants)
+    }
+
+    /// Returns whether the caller may read every file.
+    fn reads_everything(&self, caller: &Caller) -> Result<bool, RpcError> {
+        Ok(!needs_grant(caller.peer.role)
+            || self.grant_key()?.is_none()
+            || self.scopes(caller)?.iter().any(|scope| scope.bucket.is_none()))
+    }
+
+    /// Returns whether the caller may commit stored chunks without receipts. Anyone else could gain access to a chunk by
+    /// putting its id into a file of their own. A gateway names only chunks that its caller has sent or may read.
+    pub(super) fn may_reuse_chunks(&self, caller: &Caller) -> Result<bool, RpcError> {
+        Ok(matches!(caller.via, Via::Key(_)) || self.reads_everything(caller)?)
+    }
+
+    /// A lookup finds only the current objects of public buckets. A download that has begun survives an overwrite.
+    fn check_file(&self, caller: &Caller, file: &FileId, is_lookup: bool) -> Result<(), RpcError> {
+        let is_of_gateway = !matches!(caller.via, Via::Certificate);
+        if self.reads_everything(caller)?
+            || self.state.is_readable(file, &self.scopes(caller)?).map_err(|e| store_failed(&e))?
+            || is_of_gateway && self.state.is_published(file, is_lookup).map_err(|e| store_failed(&e))?
+        {
+            return Ok(());
+        }
+        let reason =
+            format!("reading file {file} requires a scope on a bucket that contains it, or on all buckets");
+        Err(self.deny(caller, RpcError::new(ErrorCode::Denied, reason)))
+    }
+
+    fn deny(&self, caller: &Caller, error: RpcError) -> RpcError {
+        let error = error.hint("an operator can grant scopes: `wmall user set NAME SCOPE…`");
+        match caller.via {
+            Via::Anonymous => error,
+            _ => self.record_denial(&caller.peer, wmall_proto::rpc::CallKind::Read, error),
+        }
+    }
+
+    /// Runs a query whose result may depend on the caller. `issue` is the key that was current when the request arrived,
+    /// and the principal of the connection.
+    pub(super) async fn read_as(
+        &self,
+        (caller, issue): (&Caller, Option<(&GrantKey, &Actor)>),
+        linearizable: bool,
+        query: &Query,
+    ) -> Result<Response, RpcError> {
+        if linearizable && matches!(query, Query::Grant { .. } | Query::Salvage { .. }) {
+            self.reads.wait().await?;
+        }
+        let grant = match (query, issue) {
+            (Query::Known { .. }, _) if !self.may_reuse_chunks(caller)? => {
+                return Ok(Response::Read(QueryReply::Known(false)));
+            }
+            (Query::Grant { .. } | Query::Salvage { .. }, None) => None,
+            (Query::Grant { file, first }, Some(issue)) => {
+                let chunks = self.state.chunks_to_grant(file, *first).map_err(|error| match error {
+                    QueryError::Answer(error) => error,
+                    QueryError::Store(error) => store_failed(&error),
+                })?;
+                self.check_file(caller, file, false)?;
+                Some(self.grant(issue, *file, &chunks))
+            }
+            (Query::Salvage { file, chunks }, Some(issue)) => {
+                check_limit("chunks", chunks.len(), GRANT_CHUNKS as usize)?;
+                let is_validator = caller.peer.role == Role::Validator;
+                if !(self.reads_everything(caller)?
+                    || is_validator && self.state.are_lost(chunks).map_err(|e| store_failed(&e))?)
+                {
+                    let reason =
+                        "salvaging requires a scope on all buckets, except for a validator after a restore";
+                    return Err(self.deny(caller, RpcError::new(ErrorCode::Denied, reason)));
+                }
+                Some(self.grant(issue, *file, chunks))
+            }
+            _ => {
+                let response = self.read(linearizable, query).await?;
+                if let Query::File { id, .. } = query {
+                    self.check_file(caller, id, true)?;
+                }
+                return Ok(response);
+            }
+        };
+        Ok(Response::Read(QueryReply::Grant(grant)))
+    }
+}

@@ -1,0 +1,107 @@
+//! The policy for read grants, and the index that finds the buckets which refer to a file.
+//!
+//! The index has one entry per object, noncurrent version and multipart part. It is kept from the moment the policy
+//! exists. Writing an entry is idempotent, so the scan of older records can run between other commands.
+
+use bincode::{Decode, Encode};
+use wmall_kv::StoreError;
+use wmall_proto::access_key::Secret;
+use wmall_proto::attributes::Part;
+use wmall_proto::file::{ObjectRecord, TrashRecord};
+use wmall_proto::rpc::Response;
+use wmall_proto::{BucketName, FileId};
+
+use super::multipart::StoredMultipart;
+use crate::context::{Context, Outcome};
+use crate::keys;
+
+/// The first byte of the keys that refer to a file, in the order of the scan.
+const KINDS: [u8; 3] = *b"Pox";
+/// Maximum number of records indexed per step.
+const STEP: usize = 1000;
+
+#[derive(Encode, Decode)]
+pub(crate) struct Policy {
+    pub(crate) is_wanted: bool,
+    /// `None` until the leader has proposed one.
+    pub(crate) secret: Option<[u8; 32]>,
+    pub(crate) epoch: u64,
+    /// The key after which the scan continues, or `None` once the index is complete.
+    pub(crate) cursor: Option<Vec<u8>>,
+}
+
+impl Context<'_> {
+    fn policy(&self) -> Result<Option<Policy>, StoreError> {
+        self.txn.get(keys::GRANTS)
+    }
+
+    pub(crate) fn set_grants(&mut self, is_wanted: bool) -> Outcome {
+        let new = || {
+            is_wanted.then(|| Policy { is_wanted, secret: None, epoch: 0, cursor: Some(KINDS[..1].to_vec()) })
+        };
+        if let Some(policy) = self.policy()?.or_else(new) {
+            self.txn.put(keys::GRANTS.to_vec(), &Policy { is_wanted, epoch: policy.epoch + 1, ..policy });
+        }
+        Ok(Response::Done)
+    }
+
+    /// Voids all grants by changing their key.
+    pub(crate) fn void_grants(&mut self) -> Result<(), StoreError> {
+        if let Some(policy) = self.policy()? {
+            self.txn.put(keys::GRANTS.to_vec(), &Policy { epoch: policy.epoch + 1, ..policy });
+        }
+        Ok(())
+    }
+
+    /// Records that the record under the key `owner` starts or stops referring to a file.
+    pub(crate) fn index_reference(
+        &mut self,
+        (bucket, owner): (&BucketName, &[u8]),
+        file: &FileId,
+        exists: bool,
+    ) -> Result<(), StoreError> {
+        match self.policy()?.map(|_| keys::reference(file, bucket, owner)) {
+            Some(key) if exists => self.txn.put(key, &()),
+            Some(key) => self.txn.remove(key),
+            None => {}
+        }
+        Ok(())
+    }
+
+    fn referred_to_by(&self, key: &[u8]) -> Result<Option<(BucketName, FileId)>, StoreError> {
+        Ok(match key.first() {
+            Some(b'o') => {
+                keys::bucket_in(key).zip(self.txn.get::<ObjectRecord>(key)?.map(|object| object.file))
+            }
+            Some(b'x') => {
+                keys::bucket_in(key).zip(self.txn.get::<TrashRecord>(key)?.map(|old| old.object.file))
+            }
+            _ => {
+                let upload = keys::upload_of_part(key)
+                    .map(|id| self.txn.get::<StoredMultipart>(&keys::multipart(&id)));
+                let bucket = upload.transpose()?.flatten().map(|upload| upload.place.0);
+                bucket.zip(self.txn.get::<Part>(key)?.map(|part| part.file))
+            }
+        })
+    }
+
+    /// Sets the secret if there is none, and indexes some of the records that predate the policy.
+    pub(crate) fn prepare_grants(&mut self, random: &Secret) -> Outcome {
+        let Some(mut policy) = self.policy()? else { return Ok(Response::Done) };
+        policy.secret.get_or_insert(blake3::hash(&random.0).into());
+        let mut left = STEP;
+        while let Some(after) = policy.cursor.clone().filter(|_| left > 0) {
+            let mut owners = self.txn.first_after(&after[..1], Some(&after), left)?;
+            for owner in &owners {
+                if let Some((bucket, file)) = self.referred_to_by(owner)? {
+                    self.index_reference((&bucket, owner), &file, true)?;
+                }
+            }
+            left -= owners.len();
+            let next_kind = KINDS.into_iter().find(|kind| *kind > after[0]).map(|kind| vec![kind]);
+            policy.cursor = if left == 0 { owners.pop() } else { next_kind };
+        }
+        self.txn.put(keys::GRANTS.to_vec(), &policy);
+        Ok(Response::Done)
+    }
+}
