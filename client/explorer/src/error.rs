@@ -41,7 +41,7 @@ pub(crate) fn unavailable(code: &'static str, reason: impl ToString) -> PageErro
     PageError { status: StatusCode::SERVICE_UNAVAILABLE, code, reason: reason.to_string(), hint }
 }
 
-/// Converts the error of looking up something that the user has typed.
+/// Reports `NotFound` as invalid input, for a name that the user typed into a form. Other errors stay as they are.
 pub(crate) fn mistyped(error: ChainError) -> PageError {
     if let ChainError::NotFound(why) = error { invalid(why) } else { error.into() }
 }

@@ -13,7 +13,7 @@ fn goods(lines: &[Units]) -> String {
     Vec::from_iter(shown.chain(rest)).join(", ")
 }
 
-/// Returns the verb as a request and in the past tense, and the rest of the sentence.
+/// An action in words: its verb in the imperative, the same verb in the past tense, and its object.
 type Sentence = (&'static str, &'static str, String);
 
 fn step(order: u64, step: &Step) -> Option<Sentence> {
