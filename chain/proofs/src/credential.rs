@@ -1,0 +1,237 @@
+//! BBS credentials with one pseudonym per context, in the suite BLS12-381-SHA-256.
+//!
+//! The holder commits to a secret once. The issuer signs that commitment and the attributes without learning the secret,
+//! so not even the issuer can compute the holder's pseudonyms.
+
+use bls12_381_plus::{G1Affine, G2Affine};
+use zkryptium::bbsplus::commitment::BlindFactor;
+use zkryptium::bbsplus::keys::BBSplusPublicKey;
+use zkryptium::bbsplus::pseudonym::{BBSplusPseudonym, PseudonymSecret};
+use zkryptium::keys::pair::KeyPair;
+use zkryptium::schemes::algorithms::BbsBls12381Sha256 as Suite;
+use zkryptium::schemes::generics::{BlindSignature, Commitment, PoKSignature};
+
+use crate::{Binding, ProofError};
+
+/// Maximum number of signed messages.
+pub const MAX_MESSAGES: usize = 16;
+/// Length of a holder's commitment with its proof.
+pub const REQUEST_BYTES: usize = POINT + 3 * SCALAR;
+/// Length of a signature.
+pub const SIGNATURE_BYTES: usize = POINT + SCALAR;
+/// Length of a pseudonym.
+pub const PSEUDONYM_BYTES: usize = POINT;
+const POINT: usize = 48;
+const SCALAR: usize = 32;
+
+/// Whether `bytes` start with `count` points of G1, none of them the identity. The library accepts the identity, with
+/// which anyone could forge a proof.
+fn starts_with_points(bytes: &[u8], count: usize) -> bool {
+    let is_valid = |point: &[u8; POINT]| {
+        G1Affine::from_compressed(point).into_option().is_some_and(|point| !bool::from(point.is_identity()))
+    };
+    bytes.as_chunks().0.get(..count).is_some_and(|points| points.iter().all(is_valid))
+}
+
+fn public_key(bytes: &[u8]) -> Option<BBSplusPublicKey> {
+    let point = G2Affine::from_compressed(bytes.try_into().ok()?).into_option()?;
+    (!bool::from(point.is_identity())).then(|| BBSplusPublicKey::from_bytes(bytes).ok())?
+}
+
+/// Whether `bytes` are an issuer's public key.
+pub fn is_issuer_key(bytes: &[u8]) -> bool {
+    public_key(bytes).is_some()
+}
+
+/// The issuer adds nothing to the holder's secret, so a pseudonym stays the same from one credential to the next.
+fn no_entropy() -> Result<PseudonymSecret, ProofError> {
+    PseudonymSecret::from_bytes(&[0; SCALAR]).map_err(ProofError::of)
+}
+
+/// An issuer's secret key.
+pub struct IssuerKey(KeyPair<Suite>);
+
+impl IssuerKey {
+    /// Derives the key from a secret seed.
+    ///
+    /// # Errors
+    ///
+    /// Fails only if the library does.
+    pub fn of_seed(seed: &[u8; 32]) -> Result<Self, ProofError> {
+        KeyPair::<Suite>::generate(&blake3::derive_key("wmall 2026 issuer key v1", seed), None, None)
+            .map(Self)
+            .map_err(ProofError::of)
+    }
+
+    /// Returns the public key.
+    pub fn public(&self) -> Vec<u8> {
+        self.0.public_key().to_bytes().into()
+    }
+
+    /// Signs `messages` together with the secret that `request` commits to.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the request is invalid.
+    pub fn sign(&self, request: &[u8], header: &[u8], messages: &[Vec<u8>]) -> Result<Vec<u8>, ProofError> {
+        if request.len() != REQUEST_BYTES || !starts_with_points(request, 1) {
+            return Err(ProofError::of("the holder's request is malformed"));
+        }
+        let (secret, public) = (self.0.private_key(), self.0.public_key());
+        BlindSignature::<Suite>::blind_sign_with_nym(
+            secret,
+            public,
+            Some(request),
+            1,
+            Some(header),
+            &no_entropy()?,
+            Some(messages),
+        )
+        .map(|signature| signature.to_bytes().into())
+        .map_err(ProofError::of)
+    }
+}
+
+/// A holder's secret, and the factor that blinds it in the request.
+pub type HolderSecret = [u8; 2 * SCALAR];
+
+/// Generates a holder's secret, and the request that commits to it.
+///
+/// # Errors
+///
+/// Fails only if the library does.
+pub fn request() -> Result<(HolderSecret, Vec<u8>), ProofError> {
+    let secret = PseudonymSecret::random();
+    let (request, blind) =
+        Commitment::<Suite>::commit_with_nym(None, vec![secret.clone()]).map_err(ProofError::of)?;
+    let both = [secret.to_bytes(), blind.to_bytes()].concat();
+    Ok((both.try_into().map_err(|_| ProofError::of("a scalar has another length"))?, request.to_bytes()))
+}
+
+/// A signed credential with its holder's secret.
+#[derive(Clone)]
+#[expect(missing_docs, reason = "the fields are the arguments and the result of `IssuerKey::sign`")]
+pub struct Credential {
+    pub issuer_key: Vec<u8>,
+    pub header: Vec<u8>,
+    pub messages: Vec<Vec<u8>>,
+    pub signature: Vec<u8>,
+    pub secret: HolderSecret,
+}
+
+/// Returns the length of a proof that hides `hidden` of the signed messages.
+pub fn proof_length(hidden: usize) -> usize {
+    // Four scalars are fixed, and two more hide the holder's secret and its blinding factor.
+    3 * POINT + (hidden.min(MAX_MESSAGES) + 6) * SCALAR
+}
+
+impl Credential {
+    fn parts(&self) -> Result<(BBSplusPublicKey, Vec<PseudonymSecret>, BlindFactor), ProofError> {
+        let key = public_key(&self.issuer_key).filter(|_| starts_with_points(&self.signature, 1));
+        let (Some(key), [secret, blind]) = (key, self.secret.as_chunks().0) else {
+            return Err(ProofError::of("the credential is malformed"));
+        };
+        let secret = PseudonymSecret::from_bytes(secret).map_err(ProofError::of)?;
+        Ok((key, vec![secret], BlindFactor::from_bytes(blind).map_err(ProofError::of)?))
+    }
+
+    /// Whether the issuer has signed these messages for this secret.
+    pub fn is_valid(&self) -> bool {
+        let check = || {
+            let (key, secret, blind) = self.parts().ok()?;
+            let signature =
+                BlindSignature::<Suite>::from_bytes(self.signature.as_slice().try_into().ok()?).ok()?;
+            let (header, messages) = (Some(&self.header[..]), Some(&self.messages[..]));
+            signature.verify_finalize_with_nym(&key, header, messages, None, secret, None, Some(&blind)).ok()
+        };
+        check().is_some()
+    }
+
+    /// Returns the holder's pseudonym in `context`, and a proof that discloses the messages at `disclosed`.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the credential is malformed, or an index is out of range.
+    pub fn show(
+        &self,
+        binding: &Binding,
+        context: &[u8],
+        disclosed: &[usize],
+    ) -> Result<(Vec<u8>, Vec<u8>), ProofError> {
+        let (key, secret, blind) = self.parts()?;
+        let (proof, pseudonym) = PoKSignature::<Suite>::proof_gen_with_nym(
+            &key,
+            &self.signature,
+            Some(&self.header),
+            Some(binding),
+            &secret,
+            context,
+            Some(&self.messages),
+            None,
+            Some(disclosed),
+            None,
+            Some(&blind),
+        )
+        .map_err(ProofError::of)?;
+        Ok((pseudonym.to_bytes(), proof.to_bytes()))
+    }
+}
+
+/// The claim that the holder of a credential with these messages has this pseudonym.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Showing {
+    /// The transaction.
+    pub binding: Binding,
+    /// The issuer's public key.
+    pub issuer_key: Vec<u8>,
+    /// The header that the issuer signed.
+    pub header: Vec<u8>,
+    /// Every signed message, or `None` for one that stays hidden.
+    pub messages: Vec<Option<Vec<u8>>>,
+    /// What the pseudonym is for.
+    pub context: Vec<u8>,
+    /// The holder's pseudonym in the context.
+    pub pseudonym: Vec<u8>,
+    /// The proof.
+    pub proof: Vec<u8>,
+}
+
+impl Showing {
+    /// Verifies the proof.
+    pub fn is_valid(&self) -> bool {
+        let disclosed =
+            self.messages.iter().enumerate().filter_map(|(at, message)| Some((at, message.clone()?)));
+        let (indexes, messages): (Vec<_>, Vec<_>) = disclosed.unzip();
+        let count = self.messages.len();
+        let check = || {
+            let fits = count <= MAX_MESSAGES && self.proof.len() == proof_length(count - indexes.len());
+            (fits && self.pseudonym.len() == POINT).then_some(())?;
+            (starts_with_points(&self.proof, 3) && starts_with_points(&self.pseudonym, 1)).then_some(())?;
+            let (key, pseudonym) =
+                (public_key(&self.issuer_key)?, BBSplusPseudonym::from_bytes(&self.pseudonym).ok()?);
+            let (proof, header) =
+                (PoKSignature::<Suite>::from_bytes(&self.proof).ok()?, Some(&self.header[..]));
+            let (messages, indexes, binding) =
+                (Some(&messages[..]), Some(&indexes[..]), Some(&self.binding[..]));
+            proof
+                .proof_verify_with_nym(
+                    &key,
+                    header,
+                    binding,
+                    &pseudonym,
+                    &self.context,
+                    1,
+                    Some(count),
+                    messages,
+                    None,
+                    indexes,
+                    None,
+                )
+                .ok()
+        };
+        check().is_some()
+    }
+}
+
+#[cfg(test)]
+mod tests;

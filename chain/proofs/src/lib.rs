@@ -1,0 +1,32 @@
+//! The ledger's zero-knowledge proofs: range proofs over hidden amounts, and anonymous credentials.
+//!
+//! This crate only fixes parameters and guards its libraries. Verification is deterministic, draws no randomness, and
+//! checks every length and point before a library parses it, because a panic would stop every validator.
+
+#![warn(missing_docs)]
+#![cfg_attr(
+    not(test),
+    deny(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)
+)]
+
+pub mod amount;
+pub mod credential;
+
+/// The hash of a transaction without its proof. A proof is valid for one binding only.
+pub type Binding = [u8; 32];
+
+/// Why a proof or a credential could not be made.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("cannot make the proof: {0}")]
+pub struct ProofError(String);
+
+impl ProofError {
+    fn of(why: impl std::fmt::Display) -> Self {
+        Self(why.to_string())
+    }
+}
+
+/// Whether anything can be encrypted to this X25519 public key. Libraries fail or panic on a key of small order.
+pub fn is_encryption_key(key: &[u8; 32]) -> bool {
+    curve25519_dalek_5::MontgomeryPoint(*key).mul_clamped([1; 32]).0 != [0; 32]
+}
