@@ -45,6 +45,11 @@ impl ClientError {
         }
     }
 
+    /// Whether a file was read, but the given keys do not decrypt it.
+    pub fn is_undecryptable(&self) -> bool {
+        matches!(self, Self::Cluster(error) if error.reason.starts_with(crate::seal::UNDECRYPTABLE))
+    }
+
     /// Returns advice on what to try, or an empty string if there is none.
     pub fn hint(&self) -> &str {
         match self {

@@ -107,11 +107,14 @@ impl Client {
         name: &ObjectName,
     ) -> Result<ResolvedObject, ClientError> {
         self.inner.need_map().await?;
-        let found = self.inner.resolve(bucket, name).await?;
+        let place = self.inner.place(bucket).await?;
+        let mut found = self.inner.resolve(bucket, name).await?;
         if found.record.file != found.file.id {
             return Err(unexpected().into());
         }
-        Ok(ResolvedObject { attributes: self.inner.acting_for.and(found.attributes), ..found })
+        place.correct(&mut found.record.size);
+        let attributes = self.inner.acting_for.and(found.attributes).map(|stored| place.open(stored));
+        Ok(ResolvedObject { attributes: attributes.transpose()?, ..found })
     }
 
     /// Like [`Client::list_delimited`], with each object's stored ETag. An empty delimiter groups nothing.
@@ -122,10 +125,20 @@ impl Client {
         after: Option<ObjectName>,
         limit: u32,
     ) -> Result<(Vec<(ListEntry, Option<String>)>, bool), ClientError> {
+        let place = self.inner.place(&bucket).await?;
         let query =
             Query::Tagged { bucket, prefix: prefix.into(), delimiter: delimiter.into(), after, limit };
         match self.inner.read(query).await? {
-            QueryReply::Tagged(entries, more) => Ok((entries, more)),
+            QueryReply::Tagged(mut entries, more) => {
+                for (entry, etag) in &mut entries {
+                    place.correct_entry(entry);
+                    let opened = etag
+                        .take()
+                        .and_then(|etag| place.open(Attributes { etag, headers: Vec::new() }).ok());
+                    *etag = opened.map(|opened| opened.etag);
+                }
+                Ok((entries, more))
+            }
             _ => Err(unexpected().into()),
         }
     }
@@ -138,6 +151,7 @@ impl Client {
         attributes: Attributes,
     ) -> Result<UploadId, ClientError> {
         self.inner.need_map().await?;
+        let attributes = self.inner.place(&bucket).await?.seal(attributes)?;
         let id = UploadId::new(self.inner.map.now_ms(), wmall_base::random::bytes());
         self.name(NameCommand::BeginMultipart(bucket, name, id, attributes)).await.map(|()| id)
     }
@@ -168,8 +182,15 @@ impl Client {
         after: u32,
         limit: u32,
     ) -> Result<(Attributes, Vec<Part>, bool), ClientError> {
+        let place = self.inner.place(&bucket).await?;
         match self.inner.read(Query::Parts { bucket, upload, after, limit }).await? {
-            QueryReply::Parts(attributes, parts, more) => Ok((attributes, parts, more)),
+            QueryReply::Parts(attributes, mut parts, more) => {
+                for part in &mut parts {
+                    place.correct(&mut part.size);
+                    part.attributes = place.open(std::mem::take(&mut part.attributes))?;
+                }
+                Ok((place.open(attributes)?, parts, more))
+            }
             _ => Err(unexpected().into()),
         }
     }

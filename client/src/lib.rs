@@ -36,6 +36,7 @@
 
 mod admin;
 mod batch;
+mod bucket_cache;
 mod chain;
 mod check;
 mod combiner;
@@ -55,6 +56,8 @@ mod passes;
 mod put;
 mod queues;
 mod running;
+mod seal;
+mod sealed;
 mod store;
 mod verify;
 
@@ -72,5 +75,7 @@ pub use error::ClientError;
 
 pub use get::{Download, Source};
 pub use put::{BeforeCommit, ObjectWriter, PutOptions, PutSummary};
+pub use seal::{Keyring, Opener, ReaderId, ReaderKey, SEGMENT, SealKeys, Sealer, content_size, sealed_size};
+pub use sealed::KeyringChange;
 pub use store::{Client, Progress};
 pub use verify::{VerifyReport, VerifyTrouble};

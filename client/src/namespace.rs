@@ -178,8 +178,12 @@ impl Client {
         after: Option<(ObjectName, u64)>,
         limit: u32,
     ) -> Result<(Vec<TrashEntry>, bool), ClientError> {
+        let place = self.inner.place(&bucket).await?;
         match self.inner.read(Query::Trash { bucket, prefix, after, limit }).await? {
-            QueryReply::Trash { entries, more } => Ok((entries, more)),
+            QueryReply::Trash { mut entries, more } => {
+                entries.iter_mut().for_each(|entry| place.correct(&mut entry.record.object.size));
+                Ok((entries, more))
+            }
             _ => Err(unexpected().into()),
         }
     }
@@ -191,8 +195,9 @@ impl Client {
     /// `NotFound` if the bucket does not exist, `NotEmpty` if it holds objects, or holds noncurrent versions
     /// and `purge` is not set.
     pub async fn remove_bucket(&self, name: BucketName, purge: bool) -> Result<(), ClientError> {
-        self.inner.forget_bucket(&name);
-        self.administer(UserCommand::RemoveBucket { name, purge }).await
+        self.inner.buckets.forget(&name);
+        self.administer(UserCommand::RemoveBucket { name: name.clone(), purge }).await?;
+        self.inner.forget_keyring(&name)
     }
 
     /// Lists all buckets.
@@ -222,10 +227,7 @@ impl Client {
     ///
     /// `NotFound` if the bucket does not exist.
     pub async fn bucket(&self, name: BucketName) -> Result<Bucket, ClientError> {
-        match self.inner.read(Query::Bucket(name)).await? {
-            QueryReply::Bucket(bucket) => Ok(bucket),
-            _ => Err(unexpected().into()),
-        }
+        Ok(self.inner.read_bucket(&name).await?.0)
     }
 
     /// Returns up to `limit` (at most 1,000) objects whose names start with `prefix`, sorted by name, and
@@ -259,8 +261,12 @@ impl Client {
         after: Option<ObjectName>,
         limit: u32,
     ) -> Result<(Vec<ObjectEntry>, bool), ClientError> {
+        let place = self.inner.place(&bucket).await?;
         match self.inner.read(Query::Objects { bucket, prefix, after, limit }).await? {
-            QueryReply::Objects { entries, more } => Ok((entries, more)),
+            QueryReply::Objects { mut entries, more } => {
+                entries.iter_mut().for_each(|entry| place.correct(&mut entry.record.size));
+                Ok((entries, more))
+            }
             _ => Err(unexpected().into()),
         }
     }
@@ -287,8 +293,12 @@ impl Client {
             after: after.clone(),
             limit,
         };
+        let place = self.inner.place(&bucket).await?;
         match self.inner.read(query).await {
-            Ok(QueryReply::Delimited { entries, more }) => return Ok((entries, more)),
+            Ok(QueryReply::Delimited { mut entries, more }) => {
+                entries.iter_mut().for_each(|entry| place.correct_entry(entry));
+                return Ok((entries, more));
+            }
             Ok(_) => return Err(unexpected().into()),
             // An older release cannot decode the query. Scan its objects instead.
             Err(error) if error.code == ErrorCode::BadRequest && !delimiter.is_empty() => {}

@@ -1,29 +1,24 @@
 //! The store client: its connection to the cluster, and retries of calls to the metadata nodes.
 
 use std::borrow::Cow;
-use std::collections::HashMap;
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use tokio_util::task::AbortOnDropHandle;
 use wmall_proto::access_key::KeyId;
 use wmall_proto::clock::LONGEST_RETRY_MS;
-use wmall_proto::pool::Bucket;
 use wmall_proto::rpc::{MetadataRequest, Query, QueryReply, Request, Response};
-use wmall_proto::{
-    BucketName, ErrorCode, Pool, PoolId, PoolName, RequestId, Role, RpcError, Scheme, Topology,
-};
+use wmall_proto::{ErrorCode, Pool, PoolId, PoolName, RequestId, Role, RpcError, Scheme, Topology};
 use wmall_transport::{Endpoint, Identity, Members, Refused, RenewBy, Renewal};
 
+use crate::bucket_cache::BucketCache;
 use crate::config::{CHAIN_ONLY, ClientConfig};
 use crate::error::ClientError;
 use crate::grants::Grants;
 use crate::map::TopologyCache;
 use crate::queues::Queues;
 use crate::running::Running;
-
-/// Maximum number of buckets whose pool is cached.
-const MAX_BUCKETS: usize = 4096;
 
 /// Maximum attempts to fetch the cluster map from the leader.
 const MAP_TRIES: usize = 5;
@@ -94,7 +89,9 @@ pub(crate) struct ClientInner {
     pub(crate) grants: Grants,
     /// The current wait for the metadata nodes, if any.
     wait: Mutex<Option<Wait>>,
-    buckets: Mutex<HashMap<BucketName, PoolId>>,
+    pub(crate) buckets: BucketCache,
+    /// Also holds the reader key, and the keyrings that this client has opened.
+    pub(crate) identity_dir: PathBuf,
 }
 
 /// A wait for the metadata nodes. A cluster map refresh and the request that follows it share one timeout, so
@@ -198,7 +195,8 @@ impl Client {
             map: Arc::new(TopologyCache::new()),
             timeout: Duration::from_millis(config.timeout_ms),
             wait: Mutex::default(),
-            buckets: Mutex::default(),
+            buckets: BucketCache::default(),
+            identity_dir: config.identity_dir.clone(),
         });
         Ok(Self { inner })
     }
@@ -218,7 +216,8 @@ impl Client {
             timeout: *timeout,
             queues: Queues::new(),
             wait: Mutex::default(),
-            buckets: Mutex::default(),
+            buckets: BucketCache::default(),
+            identity_dir: self.inner.identity_dir.clone(),
         };
         Self { inner: Arc::new(inner) }
     }
@@ -432,28 +431,6 @@ impl ClientInner {
                 RpcError::not_found("pool yet").hint("create one with `wmall pool create 3x --scheme 3x`")
             }
         })
-    }
-
-    /// Returns a bucket's pool. The result is cached, because a bucket never changes pools.
-    pub(crate) async fn bucket_pool(&self, name: &BucketName) -> Result<PoolId, RpcError> {
-        let known = self.buckets.lock().unwrap_or_else(PoisonError::into_inner).get(name).copied();
-        if let Some(pool) = known {
-            return Ok(pool);
-        }
-        let QueryReply::Bucket(Bucket { pool, .. }) = self.read(Query::Bucket(name.clone())).await? else {
-            return Err(unexpected());
-        };
-        self.need_pool(pool).await?;
-        let mut buckets = self.buckets.lock().unwrap_or_else(PoisonError::into_inner);
-        if buckets.len() >= MAX_BUCKETS {
-            buckets.clear();
-        }
-        buckets.insert(name.clone(), pool);
-        Ok(pool)
-    }
-
-    pub(crate) fn forget_bucket(&self, name: &BucketName) {
-        self.buckets.lock().unwrap_or_else(PoisonError::into_inner).remove(name);
     }
 }
 

@@ -43,6 +43,8 @@ pub const BATCHES: u32 = 4;
 pub const GATEWAYS: u32 = 5;
 /// The first level with [read grants](crate::grant).
 pub const GRANTS: u32 = 6;
+/// The first level with sealed buckets.
+pub const SEALED_BUCKETS: u32 = 6;
 /// Oldest feature level that this release supports.
 const OLDEST: u32 = 1;
 const NEWEST: u32 = LEVELS[LEVELS.len() - 1].0;

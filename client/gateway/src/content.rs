@@ -13,7 +13,7 @@ use quick_cache::sync::Cache;
 use quick_cache::{OptionsBuilder, Weighter};
 use s3s::{S3Result, s3_error};
 use tokio_util::task::AbortOnDropHandle;
-use wmall_client::{Client, ClientError};
+use wmall_client::{Client, ClientError, Opener, SealKeys, content_size};
 use wmall_manifest::Manifest;
 use wmall_proto::challenge::LEAF;
 use wmall_proto::{ChunkId, PoolId};
@@ -96,7 +96,9 @@ struct Download {
     checked: Instant,
     file: Arc<Manifest>,
     pool: PoolId,
+    /// The stored bytes to read.
     range: Range<u64>,
+    opener: Option<Opener>,
     /// Numbers of the chunks that are not in `ahead` yet.
     numbers: Range<usize>,
     ahead: VecDeque<(Part, Option<Lease>)>,
@@ -142,6 +144,9 @@ impl Download {
                 joined.map_err(|error| s3_error!(error, InternalError))?.s3()?
             }
         };
+        if let Some(opener) = &mut self.opener {
+            bytes = opener.push(&bytes).map_err(ClientError::from).s3()?;
+        }
         if bytes.len() as u64 <= MAX_LEAF_RANGE
             && let Some(whole) = lease.as_mut().filter(|lease| lease.num_permits() > bytes.len())
         {
@@ -190,15 +195,24 @@ impl Content {
         Self { cache: cache(bytes), memory }
     }
 
-    /// Streams a range that lies within a file, which `client` has just looked up.
+    /// Streams a range that lies within a file, which `client` has just looked up. With `keys`, the file is decrypted,
+    /// and the range is one of its content, to which it is clamped.
     pub(crate) fn stream(
         self: &Arc<Self>,
         client: &Client,
-        file: Arc<Manifest>,
+        (file, keys): (Arc<Manifest>, Option<SealKeys>),
         pool: PoolId,
         range: Range<u64>,
         budget: Budget,
     ) -> BoxStream<'static, S3Result<Bytes>> {
+        let opener = match keys
+            .map(|keys| content_size(file.size()).map(|size| keys.opener(size, range.clone())))
+            .transpose()
+        {
+            Ok(opener) => opener,
+            Err(error) => return stream::iter([Err(ClientError::from(error)).s3()]).boxed(),
+        };
+        let range = opener.as_ref().map_or(range, Opener::stored_range);
         let size = u64::from(file.chunk_size());
         let numbers = if range.is_empty() {
             0..0
@@ -212,6 +226,7 @@ impl Content {
             file,
             pool,
             range,
+            opener,
             numbers,
             ahead: VecDeque::new(),
             budget,

@@ -82,7 +82,10 @@ impl Call {
 
     pub(crate) async fn object(&self, (bucket, name): &(BucketName, ObjectName)) -> S3Result<Object> {
         let found = self.client().describe(bucket, name).await.s3()?;
-        self.gateway.manifests.complete(self.client(), found).await
+        self.gateway
+            .manifests
+            .complete(self.client(), found, self.client().seal_keys(bucket).await.s3()?)
+            .await
     }
 
     /// Takes `bytes` from the memory budget until the response is sent.

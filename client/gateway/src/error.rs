@@ -34,7 +34,8 @@ pub(crate) fn from_cluster(error: &ClientError) -> S3Error {
         ErrorCode::Locked => S3::AccessDenied,
         // The reason names the metadata nodes.
         ErrorCode::Denied => {
-            let message = "the access key lacks the scope for this request, or the caller has no key and the bucket is not public";
+            let message = "the access key lacks the scope for this request, or the caller has no key and the bucket is not public, \
+                 or the bucket is sealed and this gateway is not among its readers";
             return S3Error::with_message(S3::AccessDenied, message);
         }
         ErrorCode::QuotaExceeded => return custom("QuotaExceeded", StatusCode::FORBIDDEN, reason),

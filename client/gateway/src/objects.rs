@@ -5,7 +5,7 @@ use std::sync::Arc;
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
 use s3s::S3Result;
-use wmall_client::Client;
+use wmall_client::{Client, SealKeys};
 use wmall_manifest::Manifest;
 use wmall_proto::attributes::Attributes;
 use wmall_proto::file::ObjectRecord;
@@ -27,6 +27,8 @@ pub(crate) struct Object {
     pub(crate) attributes: Option<Attributes>,
     pub(crate) manifest: Arc<Manifest>,
     pub(crate) pool: PoolId,
+    /// Set in a sealed bucket.
+    pub(crate) keys: Option<SealKeys>,
 }
 
 #[derive(Clone)]
@@ -50,7 +52,12 @@ impl Manifests {
     }
 
     /// Adds the verified manifest to an object that `client` has looked up.
-    pub(crate) async fn complete(&self, client: &Client, found: ResolvedObject) -> S3Result<Object> {
+    pub(crate) async fn complete(
+        &self,
+        client: &Client,
+        found: ResolvedObject,
+        keys: Option<SealKeys>,
+    ) -> S3Result<Object> {
         let ResolvedObject { record, pool, file, attributes } = found;
         let count = file.record.chunk_count();
 
@@ -64,6 +71,6 @@ impl Manifests {
         } else {
             self.cache.get_or_insert_async(&record.file, loading).await
         };
-        Ok(Object { record, attributes, manifest: manifest?, pool })
+        Ok(Object { record, attributes, manifest: manifest?, pool, keys })
     }
 }

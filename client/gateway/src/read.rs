@@ -84,6 +84,7 @@ async fn look_up(call: &Call, read: &Read) -> S3Result<Object> {
         attributes: None,
         manifest: Arc::new(manifest),
         pool,
+        keys: None,
     })
 }
 
@@ -173,8 +174,13 @@ async fn download(
     let range = range.unwrap_or(0..size);
     set(&mut response.headers, "content-length", (range.end - range.start).to_string());
     if method == Method::GET {
-        let mut parts =
-            call.gateway.content.stream(call.client(), object.manifest, object.pool, range, Budget::Shared);
+        let mut parts = call.gateway.content.stream(
+            call.client(),
+            (object.manifest, object.keys),
+            object.pool,
+            range,
+            Budget::Shared,
+        );
         // Read the first part before responding, so that unreadable data gets a status code.
         let first = parts.next().await.transpose()?;
         response.output = content::body(stream::iter(first.map(Ok)).chain(parts));

@@ -25,6 +25,7 @@ pub(crate) use hedge::Wanted;
 
 use crate::error::ClientError;
 use crate::grants::Origin;
+use crate::seal::{Opener, SealKeys, content_size};
 use crate::store::{Client, ClientInner, Progress, unexpected};
 
 /// Maximum bytes of chunks in flight.
@@ -62,6 +63,10 @@ pub struct Download {
     /// The error of a chunk that could not be read. No later bytes may be returned.
     failure: Option<RpcError>,
     length: u64,
+    /// Size of the whole content.
+    size: u64,
+    /// Set for an object of a sealed bucket.
+    sealed: Option<(SealKeys, Opener)>,
 }
 
 impl Client {
@@ -70,6 +75,9 @@ impl Client {
     ///
     /// Every chunk is verified against the file's id before its bytes are returned, also in a ranged read. No
     /// chunk is fetched until the [`Download`] is read.
+    ///
+    /// An object of a sealed bucket is decrypted, which fails with `Denied` unless this client is a reader. A file by id
+    /// is returned as it is stored.
     ///
     /// # Errors
     ///
@@ -105,8 +113,30 @@ impl Client {
     /// # Ok(()) }
     /// ```
     pub async fn get(&self, source: &Source, range: Option<Range<u64>>) -> Result<Download, ClientError> {
+        let keys = self.keys_for(source).await?;
         let (manifest, pool) = self.manifest(source).await?;
-        Download::new(self.inner.clone(), Arc::new(manifest), pool, range)
+        Download::new(self.inner.clone(), (Arc::new(manifest), pool), range, keys)
+    }
+
+    /// Like [`Client::get`] for a file by id, and decrypts it with `keys`.
+    ///
+    /// # Errors
+    ///
+    /// As [`Client::get`]. [`Download::next`] fails with `Denied` if the file was sealed with another key.
+    pub async fn get_sealed(
+        &self,
+        file: FileId,
+        range: Option<Range<u64>>,
+        keys: SealKeys,
+    ) -> Result<Download, ClientError> {
+        let (manifest, pool) = self.manifest(&Source::File(file)).await?;
+        Download::new(self.inner.clone(), (Arc::new(manifest), pool), range, Some(keys))
+    }
+
+    async fn keys_for(&self, source: &Source) -> Result<Option<SealKeys>, ClientError> {
+        let Source::Object(bucket, _) = source else { return Ok(None) };
+        self.inner.need_map().await?;
+        self.seal_keys(bucket).await
     }
 
     /// Returns the whole of a small file.
@@ -115,8 +145,9 @@ impl Client {
     ///
     /// `OutOfBounds` if the file has more than `max_bytes`, or as [`Client::get`] and [`Download::next`].
     pub async fn read(&self, source: &Source, max_bytes: u64) -> Result<Vec<u8>, ClientError> {
+        let keys = self.keys_for(source).await?;
         let ((page, pool), mut bytes) = (self.first_page(source).await?, Vec::new());
-        if page.record.size > max_bytes {
+        if keys.as_ref().map_or(Ok(page.record.size), |_| content_size(page.record.size))? > max_bytes {
             return Err(RpcError::new(
                 ErrorCode::OutOfBounds,
                 format!("the file has more than {max_bytes} bytes"),
@@ -124,7 +155,7 @@ impl Client {
             .into());
         }
         let (manifest, pool) = self.complete_manifest(page, pool).await?;
-        let download = Download::new(self.inner.clone(), Arc::new(manifest), pool, None)?;
+        let download = Download::new(self.inner.clone(), (Arc::new(manifest), pool), None, keys)?;
         download.copy_to(&mut bytes, None).await.map(|_| bytes)
     }
 
@@ -245,12 +276,15 @@ fn cuts(manifest: &Manifest, range: Range<u64>) -> VecDeque<ChunkSlice> {
 impl Download {
     fn new(
         store: Arc<ClientInner>,
-        manifest: Arc<Manifest>,
-        pool: PoolId,
+        (manifest, pool): (Arc<Manifest>, PoolId),
         range: Option<Range<u64>>,
+        keys: Option<SealKeys>,
     ) -> Result<Self, ClientError> {
-        let range = check_range(range, manifest.size())?;
-        let (length, waiting) = (range.end - range.start, cuts(&manifest, range));
+        let size = keys.as_ref().map_or(Ok(manifest.size()), |_| content_size(manifest.size()))?;
+        let range = check_range(range, size)?;
+        let length = range.end - range.start;
+        let sealed = keys.map(|keys| (keys.clone(), keys.opener(size, range.clone())));
+        let waiting = cuts(&manifest, sealed.as_ref().map_or(range, |(_, opener)| opener.stored_range()));
         Ok(Self {
             store,
             manifest,
@@ -260,6 +294,8 @@ impl Download {
             ready: VecDeque::new(),
             failure: None,
             length,
+            size,
+            sealed,
         })
     }
 
@@ -269,7 +305,17 @@ impl Download {
     ///
     /// `RangeOutOfBounds`, as for [`Client::get`].
     pub fn range(&self, range: Range<u64>) -> Result<Self, ClientError> {
-        Self::new(self.store.clone(), self.manifest.clone(), self.pool, Some(range))
+        Self::new(self.store.clone(), (self.manifest.clone(), self.pool), Some(range), self.keys().cloned())
+    }
+
+    /// Returns the size of the whole content. That of a sealed object is less than its manifest's.
+    pub fn size(&self) -> u64 {
+        self.size
+    }
+
+    /// Returns the keys that decrypt the file, if it is sealed.
+    pub fn keys(&self) -> Option<&SealKeys> {
+        self.sealed.as_ref().map(|(keys, _)| keys)
     }
 
     /// Returns the file's manifest.
@@ -294,7 +340,12 @@ impl Download {
     pub async fn next(&mut self) -> Result<Option<Bytes>, ClientError> {
         loop {
             if let Some(part) = self.ready.pop_front() {
-                return Ok(Some(part));
+                match self.sealed.as_mut().map(|(_, opener)| opener.push(&part)) {
+                    None => return Ok(Some(part)),
+                    Some(Ok(content)) if content.is_empty() => continue,
+                    Some(Ok(content)) => return Ok(Some(content)),
+                    Some(Err(error)) => (self.ready, self.failure) = (VecDeque::new(), Some(error)),
+                }
             }
             self.failure.clone().map_or(Ok(()), Err)?;
             if !self.fetch_next().await {

@@ -24,13 +24,19 @@ use upload::{Put, Upload};
 pub use writer::ObjectWriter;
 
 use crate::error::ClientError;
+use crate::seal::SEGMENT;
 use crate::store::Client;
+
+/// Maximum bytes that are read and sealed at a time.
+const MAX_SEALED_READ: usize = 512 << 10;
 
 impl Client {
     /// Uploads the contents of `reader` as one file.
     ///
     /// On success the file is committed, with the durability that `options.ack` requests. Dropping the future
     /// never leaves a partial file visible.
+    ///
+    /// An object of a sealed bucket is encrypted first. That fails with `Denied` unless this client is a reader.
     ///
     /// Every chunk is sent. To skip chunks that the cluster already stores, use [`Client::put_seekable`].
     ///
@@ -145,20 +151,33 @@ impl Client {
     ) -> Result<Put, ClientError> {
         let chunk_size = check_chunk_size(options.chunk_size.unwrap_or(DEFAULT_CHUNK_SIZE))?;
         self.inner.need_map().await?;
-        let pool = match (&options.object, &options.pool) {
-            (Some((bucket, _)), None) if options.scheme.is_none() => self.inner.bucket_pool(bucket).await?,
+        let place = match &options.object {
+            Some((bucket, _)) => Some(self.inner.place(bucket).await?),
+            None => None,
+        };
+        let pool = match (&place, &options.pool) {
+            (Some(place), None) if options.scheme.is_none() => place.pool,
             (_, name) => self.inner.pool(name.as_ref(), options.scheme).await?.id,
         };
         let mut upload = Upload::new(self.inner.clone(), (id, pool), options, claims);
         let mut chunker = Chunker::new(chunk_size);
-        loop {
-            let read = reader.read_buf(&mut chunker.room()).await;
-            let read = read.map_err(|source| ClientError::Local { what: "reading the input", source })?;
-            if read == 0 {
-                break;
+        let failed = |source| ClientError::Local { what: "reading the input", source };
+        if let Some(keys) = place.map(|place| place.keys()).transpose()?.flatten() {
+            let (mut sealer, mut buffer) = (keys.sealer()?, Vec::with_capacity(SEGMENT));
+            while reader.read_buf(&mut buffer).await.map_err(failed)? > 0 {
+                upload.append(&mut chunker, sealer.push(&buffer)?).await?;
+                // The buffer grows only for a large file.
+                let next = (2 * buffer.len()).min(MAX_SEALED_READ);
+                buffer.clear();
+                buffer.reserve_exact(next);
             }
-            if let Some(chunk) = chunker.take_full() {
-                upload.send(chunk).await?;
+            upload.content_size = Some(sealer.content_size());
+            upload.append(&mut chunker, sealer.finish()?).await?;
+        } else {
+            while reader.read_buf(&mut chunker.room()).await.map_err(failed)? > 0 {
+                if let Some(chunk) = chunker.take_full() {
+                    upload.send(chunk).await?;
+                }
             }
         }
         let (last, size) = chunker.finish();

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use bytes::Bytes;
+use bytes::{BufMut, Bytes};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tracing::Instrument;
-use wmall_manifest::{Block, Manifest};
+use wmall_manifest::{Block, Chunker, Manifest};
 use wmall_proto::attributes::{Attributes, Purpose};
 use wmall_proto::chunk::{ChunkCommit, MAX_CHUNKS_PER_COMMIT};
 use wmall_proto::rpc::batch::MAX_PIECE_BYTES;
@@ -51,6 +51,8 @@ pub(super) struct Upload {
     bytes_done: u64,
     /// Set to commit the file with attributes.
     pub(super) annotation: Option<(Purpose, Attributes)>,
+    /// Size of the content before it was sealed, if it was.
+    pub(super) content_size: Option<u64>,
 }
 
 /// A chunk that is durable in the cluster.
@@ -95,6 +97,7 @@ impl Upload {
             progress: options.progress.clone(),
             bytes_done: 0,
             annotation: None,
+            content_size: None,
         }
     }
 
@@ -142,6 +145,24 @@ impl Upload {
         }
         if self.done.len() > MAX_CHUNKS_PER_COMMIT {
             self.commit_full_parts().await?;
+        }
+        Ok(())
+    }
+
+    /// Adds bytes to `chunker`, and starts uploading each chunk that they fill.
+    pub(super) async fn append(
+        &mut self,
+        chunker: &mut Chunker,
+        mut bytes: &[u8],
+    ) -> Result<(), ClientError> {
+        while !bytes.is_empty() {
+            let mut room = chunker.room();
+            let (now, rest) = bytes.split_at(room.remaining_mut().min(bytes.len()));
+            room.put_slice(now);
+            bytes = rest;
+            if let Some(chunk) = chunker.take_full() {
+                self.send(chunk).await?;
+            }
         }
         Ok(())
     }
@@ -238,7 +259,7 @@ impl Upload {
             chunks.push(stored.map_err(RpcError::internal)??);
         }
         if let Some(check) = &options.before_commit {
-            check(manifest.id(), size)?;
+            check(manifest.id(), self.content_size.unwrap_or(size))?;
         }
         let commit = CommitRequest::File {
             upload: self.id,
@@ -254,12 +275,12 @@ impl Upload {
         };
         let outcome = self.commit(commit).await.inspect_err(|_| {
             // The bucket may have been removed and recreated in another pool.
-            options.object.iter().for_each(|(bucket, _)| self.store.forget_bucket(bucket));
+            options.object.iter().for_each(|(bucket, _)| self.store.buckets.forget(bucket));
         })?;
         let Some(outcome) = outcome else { return Ok(Put::NeedChunks) };
         Ok(Put::Done(PutSummary {
             id: manifest.id(),
-            size,
+            size: self.content_size.unwrap_or(size),
             chunks: manifest.chunks().len() as u64,
             known_chunks: self.claimed,
             new: outcome.new_file,

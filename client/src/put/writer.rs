@@ -1,12 +1,13 @@
 //! Writes an object whose attributes are known only at its end, from bytes and from stored files. For gateways.
 
-use bytes::BufMut;
 use wmall_manifest::{Chunker, Manifest};
 use wmall_proto::attributes::{Attributes, Purpose};
 use wmall_proto::{ErrorCode, PoolId, RpcError};
 
 use super::upload::{Put, Upload};
 use super::{PutOptions, PutSummary};
+use crate::bucket_cache::Place;
+use crate::seal::Sealer;
 use crate::{Client, ClientError};
 
 /// Maximum bytes of chunks in flight. It is the largest chunk size.
@@ -16,7 +17,8 @@ const WINDOW_BYTES: usize = 16 << 20;
 pub struct ObjectWriter {
     upload: Upload,
     options: PutOptions,
-    pool: PoolId,
+    place: Place,
+    sealer: Option<Sealer>,
     chunk_size: u32,
     chunker: Chunker,
     size: u64,
@@ -34,17 +36,26 @@ impl Client {
         )?;
         let unnamed = || RpcError::new(ErrorCode::BadRequest, "a writer needs an object name");
         self.inner.need_map().await?;
-        let pool = self.inner.bucket_pool(&options.object.as_ref().ok_or_else(unnamed)?.0).await?;
-        let upload = Upload::new(self.inner.clone(), (self.new_upload(), pool), &options, false)
+        let place = self.inner.place(&options.object.as_ref().ok_or_else(unnamed)?.0).await?;
+        let sealer = place.keys()?.map(|keys| keys.sealer()).transpose()?;
+        let upload = Upload::new(self.inner.clone(), (self.new_upload(), place.pool), &options, false)
             .with_window(WINDOW_BYTES);
-        Ok(ObjectWriter { upload, options, pool, chunk_size, chunker: Chunker::new(chunk_size), size: 0 })
+        Ok(ObjectWriter {
+            upload,
+            options,
+            place,
+            sealer,
+            chunk_size,
+            chunker: Chunker::new(chunk_size),
+            size: 0,
+        })
     }
 }
 
 impl ObjectWriter {
     /// Returns the pool of the object's bucket.
     pub fn pool(&self) -> PoolId {
-        self.pool
+        self.place.pool
     }
 
     /// Appends bytes.
@@ -52,30 +63,23 @@ impl ObjectWriter {
     /// # Errors
     ///
     /// As [`Client::put`].
-    pub async fn write(&mut self, mut bytes: &[u8]) -> Result<(), ClientError> {
+    pub async fn write(&mut self, bytes: &[u8]) -> Result<(), ClientError> {
         self.size += bytes.len() as u64;
-        while !bytes.is_empty() {
-            let mut room = self.chunker.room();
-            let (now, rest) = bytes.split_at(room.remaining_mut().min(bytes.len()));
-            room.put_slice(now);
-            bytes = rest;
-            if let Some(chunk) = self.chunker.take_full() {
-                self.upload.send(chunk).await?;
-            }
-        }
-        Ok(())
+        let stored = self.sealer.as_mut().map_or(Ok(bytes), |sealer| sealer.push(bytes))?;
+        self.upload.append(&mut self.chunker, stored).await
     }
 
     /// Appends the leading chunks of a stored file that can be shared without moving their bytes, and returns their
     /// total size. The caller writes the rest. A short last chunk is shared only if the file `is_last`, after which
-    /// nothing may be appended.
+    /// nothing may be appended. The file must not be sealed, and an object of a sealed bucket shares nothing.
     ///
     /// # Errors
     ///
     /// As [`Client::put`].
     pub async fn share(&mut self, file: &Manifest, pool: PoolId, is_last: bool) -> Result<u64, ClientError> {
         let start = self.size;
-        if pool == self.pool
+        if pool == self.place.pool
+            && self.sealer.is_none()
             && file.chunk_size() == self.chunk_size
             && start.is_multiple_of(self.chunk_size.into())
         {
@@ -100,10 +104,15 @@ impl ObjectWriter {
         purpose: Purpose,
         attributes: Attributes,
     ) -> Result<PutSummary, ClientError> {
+        if let Some(sealer) = &mut self.sealer {
+            self.upload.append(&mut self.chunker, sealer.finish()?).await?;
+            self.upload.content_size = Some(self.size);
+            self.size = crate::seal::sealed_size(self.size);
+        }
         if let (Some(chunk), _) = self.chunker.finish() {
             self.upload.send_last(chunk).await?;
         }
-        self.upload.annotation = Some((purpose, attributes));
+        self.upload.annotation = Some((purpose, self.place.seal(attributes)?));
         match self.upload.finish(self.size, self.chunk_size, &self.options).await? {
             Put::Done(summary) => Ok(summary),
             Put::NeedChunks => {

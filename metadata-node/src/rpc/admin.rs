@@ -81,6 +81,10 @@ impl Service {
                 self.state.check_grants().map(|()| Command::SetGrants(is_enforced))?
             }
             UserCommand::RemoveKey(id) => Command::RemoveKey(id),
+            UserCommand::SetKeyring { bucket, replaces, keyring } => self
+                .state
+                .check_keyring(&keyring)
+                .map(|()| Command::SetKeyring { bucket, replaces, keyring })?,
             UserCommand::SetPublic(name, public) => Command::SetPublic(name, public),
             UserCommand::DropToken(id) => Command::DropToken(id),
             UserCommand::Revoke { name, role } => Command::Revoke { name, role, by: Some(by.clone()) },

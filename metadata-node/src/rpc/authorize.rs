@@ -65,7 +65,10 @@ pub(crate) fn authorize(
 pub(crate) fn bucket_read_by(request: &MetadataRequest) -> Option<&BucketName> {
     let MetadataRequest::Read { query, .. } = request else { return None };
     match query {
-        Query::Described(bucket, _) | Query::Tagged { bucket, .. } | Query::Public(bucket) => Some(bucket),
+        Query::Described(bucket, _)
+        | Query::Tagged { bucket, .. }
+        | Query::Public(bucket)
+        | Query::Keyring(bucket) => Some(bucket),
         _ => None,
     }
 }
@@ -139,6 +142,7 @@ fn of_query(query: &Query) -> Need<'_> {
         | Query::Multiparts { bucket, .. }
         | Query::Parts { bucket, .. }
         | Query::Trash { bucket, .. }
+        | Query::Keyring(bucket)
         | Query::Bucket(bucket) => Need::Bucket(Some(bucket), Access::Read),
         Query::Buckets { .. } => Need::Bucket(None, Access::Read),
         Query::Tokens | Query::GatewayTokens | Query::Keys(_) | Query::Users { .. } | Query::Audit { .. } => {
@@ -164,6 +168,7 @@ fn of_command(command: &UserCommand) -> Need<'_> {
     match command {
         UserCommand::ChangeBucket { name, .. }
         | UserCommand::RemoveBucket { name, .. }
+        | UserCommand::SetKeyring { bucket: name, .. }
         | UserCommand::SetPublic(name, _) => Need::Bucket(Some(name), Access::Admin),
         UserCommand::CreateBucket { .. } => Need::Bucket(None, Access::Admin),
         UserCommand::CreatePool { .. }

@@ -191,6 +191,9 @@ impl<'a> Context<'a> {
             Command::CreateKey(key, secret) => self.create_key(key, secret),
             Command::RemoveKey(id) => self.remove_key(&id),
             Command::SetGateway(name, is_running) => self.set_gateway(&name, is_running),
+            Command::SetKeyring { bucket, replaces, keyring } => {
+                self.set_keyring(&bucket, replaces, &keyring)
+            }
             Command::SetPublic(name, public) => self.set_public(&name, public),
             Command::Register { registration, replaces, older } => {
                 self.register(registration, replaces, &older)

@@ -126,6 +126,8 @@ pub(crate) fn audit_text(command: &Command) -> Option<String> {
         }
         Command::SetGrants(is_enforced) => format!("user grants {}", if *is_enforced { "on" } else { "off" }),
         Command::RemoveKey(id) => format!("key rm {id}"),
+        Command::SetKeyring { bucket, replaces: None, .. } => format!("seal init {bucket}"),
+        Command::SetKeyring { bucket, .. } => format!("seal: replace the keyring of {bucket}"),
         Command::SetPublic(name, public) => format!("bucket set {name} --public={public}"),
         Command::Note { act } => act.clone(),
         _ => return None,

@@ -444,6 +444,15 @@ pub enum Command {
     SetGrants(bool),
     /// Takes one step towards enforcing read grants. The random bytes become the secret, if there is none.
     PrepareGrants(Secret),
+    /// Seals an empty bucket, or replaces the keyring of a sealed one.
+    SetKeyring {
+        /// Name of the bucket.
+        bucket: BucketName,
+        /// Hash of the keyring that is replaced.
+        replaces: Option<[u8; 32]>,
+        /// The new keyring.
+        keyring: Vec<u8>,
+    },
 }
 
 impl PromisedChunk {
@@ -478,6 +487,8 @@ impl Command {
             | Self::Name(NameCommand::AbortMultipart(..))
             | Self::RemoveKey(_)
             | Self::SetGrants(_)
+            // Removing a reader is a revocation.
+            | Self::SetKeyring { .. }
             | Self::PrepareGrants(_)
             | Self::SetPublic(..) | Self::SetGateway(..)
             | Self::RemoveBucket { .. }

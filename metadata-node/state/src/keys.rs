@@ -128,6 +128,11 @@ pub(crate) fn bucket_in(key: &[u8]) -> Option<BucketName> {
     BucketName::new(std::str::from_utf8(key.get(1..)?.split(|&byte| byte == 0).next()?).ok()?).ok()
 }
 
+/// Key of the keyring of a sealed bucket.
+pub(crate) fn keyring(bucket: &BucketName) -> Vec<u8> {
+    key(b'W', &[bucket.as_str().as_bytes()])
+}
+
 /// Key of the policy for read grants.
 pub(crate) const GRANTS: &[u8] = b"D";
 

@@ -110,6 +110,15 @@ pub enum UserCommand {
     SetPublic(BucketName, bool),
     /// Turns the enforcement of read grants on or off.
     SetGrants(bool),
+    /// Seals an empty bucket, or replaces the keyring of a sealed one.
+    SetKeyring {
+        /// Name of the bucket.
+        bucket: BucketName,
+        /// Hash of the keyring that is replaced, or `None` if the bucket is not sealed yet.
+        replaces: Option<[u8; 32]>,
+        /// The bucket's keys, encrypted to its readers. The metadata nodes do not interpret it.
+        keyring: Vec<u8>,
+    },
 }
 
 /// A change to the Raft membership of the metadata nodes.

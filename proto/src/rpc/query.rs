@@ -194,6 +194,8 @@ pub enum Query {
     },
     /// Returns whether read grants are enforced.
     Enforcement,
+    /// Like [`Query::Bucket`], and also works for a sealed bucket.
+    Keyring(BucketName),
 }
 
 /// Response to a [`Query`].
@@ -301,4 +303,6 @@ pub enum QueryReply {
     Grant(Option<Grant>),
     /// Response to [`Query::Enforcement`].
     Enforcement(Enforcement),
+    /// Response to [`Query::Keyring`]. Only a sealed bucket has a keyring.
+    Keyring(Bucket, Option<Vec<u8>>),
 }

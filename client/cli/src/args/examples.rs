@@ -19,6 +19,13 @@ const EXAMPLES: &[&str] = &[
     "wmall verify blocks/0001 --deep",
     "wmall proof $CID --chunk 0 > chunk-0.proof",
     "wmall verify-proof chunk-0.proof --cid $CID --data chunk-0",
+    "wmall seal key",
+    "wmall seal init orders",
+    "wmall seal add orders $READER",
+    "wmall seal rm orders $READER",
+    "wmall seal rotate orders",
+    "wmall seal show orders",
+    "wmall seal restore orders",
     "wmall status",
     "wmall health mute NODES_DOWN --ttl 1h",
     "wmall health unmute NODES_DOWN",
@@ -363,6 +370,7 @@ mod tests {
     fn assert_parses(line: &str) {
         let (ids, token) = ("0".repeat(64), token());
         let value = |word: &str| match word {
+            "$READER" => wmall_client::ReaderKey::generate().id().to_string(),
             "$CID" | "$ACCOUNT" | "$TX" | "$KEY" | "ACCOUNT" | "KEY" => ids.clone(),
             "HEX" => ids[..32].to_string(),
             "TOKEN" => token.clone(),

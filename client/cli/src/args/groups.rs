@@ -20,6 +20,7 @@ const GROUPS: &[Group] = &[
             "undelete",
             "share",
             "bucket",
+            "seal",
             "verify",
             "file",
             "chunk",

@@ -39,6 +39,7 @@ use crate::cmd::objects::list::LsArgs;
 use crate::cmd::objects::migrate::MigrateArgs;
 use crate::cmd::objects::proof::{ProofArgs, VerifyProofArgs};
 use crate::cmd::objects::remove::{RmArgs, UndeleteArgs};
+use crate::cmd::objects::seal::SealCommand;
 use crate::cmd::objects::transfer::{GetArgs, PutArgs};
 use crate::cmd::objects::tree::sync::SyncArgs;
 use crate::cmd::objects::verify::VerifyArgs;
@@ -242,6 +243,9 @@ pub(crate) enum Command {
     /// Manage buckets, the namespaces that contain objects.
     #[command(subcommand)]
     Bucket(BucketCommand),
+    /// Encrypt a bucket on the client, and manage its readers.
+    #[command(subcommand)]
+    Seal(SealCommand),
     /// Manage users and their bucket permissions.
     #[command(subcommand)]
     User(UserCommand),

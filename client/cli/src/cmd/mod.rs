@@ -61,6 +61,7 @@ async fn dispatch(context: &Context, command: Command) -> Result<(), Failure> {
         Command::Undelete(args) => remove::undelete(context, args.source, args.former).await,
         Command::Pool(command) => buckets::pool(context, command).await,
         Command::Bucket(command) => buckets::bucket(context, command).await,
+        Command::Seal(command) => objects::seal::run(context, command).await,
         Command::File(command) => inspect::file(context, command).await,
         Command::Chunk(command) => inspect::chunk(context, command).await,
         Command::Status => status::status(context).await,

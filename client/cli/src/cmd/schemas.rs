@@ -95,6 +95,8 @@ pub(crate) fn text() -> String {
 
 fn of_store(all: &mut Outputs) {
     all.add::<PutSummary>(&["put"]);
+    all.add::<super::objects::seal::Reader>(&["seal key"]);
+    all.add::<super::objects::seal::Sealing>(&["seal show"]);
     all.add::<VerifyReport>(&["verify"]);
     all.add::<Vec<ObjectEntry>>(&["ls"]);
     all.add::<Vec<TrashEntry>>(&["ls"]);

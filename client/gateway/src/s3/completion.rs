@@ -125,7 +125,11 @@ async fn assemble(
     };
     let fetches: Vec<_> = parts.into_iter().map(fetch).collect();
     let files: Vec<_> = stream::iter(fetches).buffered(CONCURRENT_MANIFESTS).try_collect().await?;
-    Ok((write::concatenate(call, options, &files, (Purpose::Completion(upload.id), &stored)).await?, stored))
+    let keys = call.client().seal_keys(&upload.to.0).await.s3()?;
+    Ok((
+        write::concatenate(call, options, (&files, keys), (Purpose::Completion(upload.id), &stored)).await?,
+        stored,
+    ))
 }
 
 pub(super) async fn complete_multipart_upload(

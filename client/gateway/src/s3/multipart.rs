@@ -156,7 +156,13 @@ pub(super) async fn upload_part_copy(
     );
     let (mut digests, mut parts) = (
         Digests::new(&none, algorithm)?,
-        call.gateway.content.stream(call.client(), source.manifest, source.pool, range, Budget::Reserved),
+        call.gateway.content.stream(
+            call.client(),
+            (source.manifest, source.keys),
+            source.pool,
+            range,
+            Budget::Reserved,
+        ),
     );
     while let Some(bytes) = parts.next().await.transpose()? {
         digests.update(&bytes);

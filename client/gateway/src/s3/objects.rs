@@ -68,7 +68,7 @@ pub(super) async fn copy_object(
     let file = write::concatenate(
         call,
         options,
-        &[(source.manifest, Some(source.pool))],
+        (&[(source.manifest, Some(source.pool))], source.keys),
         (Purpose::Object, &stored),
     )
     .await?;

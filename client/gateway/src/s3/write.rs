@@ -6,7 +6,7 @@ use futures_util::StreamExt;
 use http::HeaderMap;
 use s3s::dto::{CopySource, StreamingBlob};
 use s3s::{S3Result, TrailingHeaders, s3_error};
-use wmall_client::{ObjectWriter, PutOptions};
+use wmall_client::{ObjectWriter, PutOptions, SealKeys};
 use wmall_manifest::Manifest;
 use wmall_proto::attributes::{Attributes, Purpose};
 use wmall_proto::identity::Access;
@@ -24,6 +24,8 @@ use crate::error::{IntoS3, sha256_mismatch};
 use crate::objects::Object;
 
 pub(super) type Place = (BucketName, ObjectName);
+/// A stored file, and its pool if that is not the destination's.
+type SourceFile = (Arc<Manifest>, Option<PoolId>);
 
 /// Maximum size of one `PutObject` or part, in bytes.
 pub(super) const MAX_PUT_BYTES: u64 = 5 << 30;
@@ -157,18 +159,19 @@ pub(super) async fn source(
     }
 }
 
-/// Commits the concatenation of stored files, and moves only the bytes whose chunks cannot be shared.
+/// Commits the concatenation of stored files, and moves only the bytes whose chunks cannot be shared. `keys` decrypt
+/// the files, if they are sealed.
 pub(super) async fn concatenate(
     call: &Call,
     options: PutOptions,
-    files: &[(Arc<Manifest>, Option<PoolId>)],
+    (files, keys): (&[SourceFile], Option<SealKeys>),
     (purpose, stored): (Purpose, &Attributes),
 ) -> S3Result<FileId> {
     call.reserve(
         WRITER_BYTES + files.iter().map(|(file, _)| u64::from(file.chunk_size())).max().unwrap_or(0),
     )
     .await?;
-    let mut may_share = true;
+    let mut may_share = keys.is_none();
     loop {
         let mut writer = call.client().writer(options.clone()).await.s3()?;
         for (number, (file, pool)) in files.iter().enumerate() {
@@ -176,7 +179,7 @@ pub(super) async fn concatenate(
             let shared = if may_share { writer.share(file, pool, is_last).await.s3()? } else { 0 };
             let mut parts = call.gateway.content.stream(
                 call.client(),
-                file.clone(),
+                (file.clone(), keys.clone()),
                 pool,
                 shared..file.size(),
                 Budget::Reserved,

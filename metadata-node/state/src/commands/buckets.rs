@@ -91,6 +91,28 @@ impl Context<'_> {
         Ok(Response::Done)
     }
 
+    /// Stores a keyring, if the bucket still has the one that it `replaces`.
+    pub(crate) fn set_keyring(
+        &mut self,
+        name: &BucketName,
+        replaces: Option<[u8; 32]>,
+        keyring: &[u8],
+    ) -> Outcome {
+        let (bucket, current) = (self.bucket(name)?, self.txn.get::<Vec<u8>>(&keys::keyring(name))?);
+        if current.map(|bytes| blake3::hash(&bytes).into()) != replaces {
+            let reason = format!("the keyring of bucket {name} has changed meanwhile");
+            return Err(RpcError::new(ErrorCode::PreconditionFailed, reason).hint("try again").into());
+        }
+        if replaces.is_none() && (bucket.objects > 0 || bucket.trash > 0) {
+            let reason = format!("bucket {name} contains objects that are not encrypted");
+            return Err(RpcError::new(ErrorCode::NotEmpty, reason)
+                .hint("create a bucket with `wmall bucket create --sealed`, and copy the objects into it")
+                .into());
+        }
+        self.txn.put(keys::keyring(name), &keyring.to_vec());
+        Ok(Response::Done)
+    }
+
     /// Removes a bucket that has no current objects. With `purge`, also deletes its noncurrent versions: the
     /// bucket is hidden immediately, and the versions are deleted in bounded steps.
     pub(crate) fn remove_bucket(&mut self, name: &BucketName, purge: bool) -> Outcome {
@@ -109,6 +131,7 @@ impl Context<'_> {
                 .into());
         }
         self.txn.remove(keys::public(name));
+        self.txn.remove(keys::keyring(name));
         self.txn.put(keys::due(self.now_ms, &Due::Bucket(name.clone())), &());
         self.txn.put(keys::bucket(name), &Bucket { removing: true, ..bucket });
         self.drop_bucket(self.now_ms, name)?;

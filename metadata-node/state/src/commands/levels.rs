@@ -1,6 +1,6 @@
 //! Raises the cluster's feature level, and checks that releases and commands are compatible with it.
 
-use wmall_proto::release::{BATCHES, GATEWAYS, GRANTS, IMPORTS, Release, VIEWERS};
+use wmall_proto::release::{BATCHES, GATEWAYS, GRANTS, IMPORTS, Release, SEALED_BUCKETS, VIEWERS};
 use wmall_proto::rpc::{NameCommand, Registration, Response};
 use wmall_proto::{ErrorCode, NodeName, Role, RpcError};
 
@@ -104,6 +104,14 @@ impl State {
     pub fn check_grants(&self) -> Result<(), RpcError> {
         self.wait_for_level()?;
         self.require_level(GRANTS, "read grants")
+    }
+
+    /// Like [`Self::check_role`], for storing the keyring of a sealed bucket. Also checks its size.
+    pub fn check_keyring(&self, keyring: &[u8]) -> Result<(), RpcError> {
+        const MAX_KEYRING_BYTES: usize = 64 << 10;
+        wmall_proto::rpc::batch::check_limit("bytes per keyring", keyring.len(), MAX_KEYRING_BYTES)?;
+        self.wait_for_level()?;
+        self.require_level(SEALED_BUCKETS, "sealed buckets")
     }
 
     /// Like [`Self::check_role`], for commands that earlier releases cannot decode.

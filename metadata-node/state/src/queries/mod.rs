@@ -117,7 +117,18 @@ impl State {
                 self.multipart_parts(bucket, upload, *after, *limit)
             }
             Query::Buckets { after, limit } => self.buckets(after.as_ref(), *limit),
+            // Clients that cannot encrypt send this query before they upload anything.
+            Query::Bucket(name) if self.store.get(&keys::keyring(name))?.is_some() => {
+                let reason = format!("bucket {name} is sealed, which this client does not support");
+                Err(RpcError::new(wmall_proto::ErrorCode::Unsupported, reason)
+                    .hint("upgrade the client")
+                    .into())
+            }
             Query::Bucket(name) => Ok(QueryReply::Bucket(self.bucket(name)?)),
+            Query::Keyring(name) => {
+                let keyring = self.store.get(&keys::keyring(name))?.as_deref().map(decode).transpose()?;
+                Ok(QueryReply::Keyring(self.bucket(name)?, keyring))
+            }
             Query::Chunk(id) => self.chunk_views(&derived, id, silent),
             Query::Trash { bucket, prefix, after, limit } => {
                 self.trash(bucket, prefix, after.as_ref(), *limit)

@@ -40,6 +40,9 @@ pub(crate) enum BucketCommand {
         /// Pool that stores the bucket's objects. [default: the oldest pool]
         #[arg(long)]
         pool: Option<PoolName>,
+        /// Encrypt the bucket's objects on the client, as `wmall seal init` does.
+        #[arg(long)]
+        sealed: bool,
         #[command(flatten)]
         rules: BucketRuleArgs,
     },
@@ -149,11 +152,15 @@ pub(crate) async fn pool(context: &Context, command: PoolCommand) -> Result<(), 
 pub(crate) async fn bucket(context: &Context, command: BucketCommand) -> Result<(), Failure> {
     let store = context.connect().await?;
     let buckets = match command {
-        BucketCommand::Create { name, pool, rules: args } => {
+        BucketCommand::Create { name, pool, sealed, rules: args } => {
             store.create_bucket(name.clone(), pool.as_ref(), rules(&args)).await?;
-            store.close().await;
             context.confirm(format!("created bucket {name}"));
             show_retention(&args);
+            if sealed {
+                let retry = format!("the bucket exists, but may not be sealed; run `wmall seal init {name}`");
+                super::seal::init(context, &store, &name).await.inspect_err(|_| eprintln!("{retry}"))?;
+            }
+            store.close().await;
             return Ok(());
         }
         BucketCommand::Set { name, public, rules } => {

@@ -7,6 +7,7 @@ pub(crate) mod migrate;
 mod part_file;
 pub(crate) mod proof;
 pub(crate) mod remove;
+pub(crate) mod seal;
 pub(crate) mod transfer;
 pub(crate) mod tree;
 pub(crate) mod verify;

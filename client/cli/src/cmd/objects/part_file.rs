@@ -16,7 +16,7 @@ use std::sync::Arc;
 use rustix::fs::{AtFlags, FileType, FlockOperation, Mode, OFlags};
 use rustix::io::Errno;
 use tokio::io::{AsyncSeekExt, BufWriter};
-use wmall_client::{ClientError, Download, Progress};
+use wmall_client::{ClientError, Download, Progress, SEGMENT, SealKeys, Sealer};
 use wmall_manifest::Manifest;
 use wmall_proto::ChunkId;
 use wmall_runtime::out_file::{MAX_NAME_PREFIX_BYTES, SUFFIX};
@@ -111,7 +111,10 @@ impl PartFile {
     ) -> Result<u64, ClientError> {
         let failed = |source| ClientError::Local { what: "writing the output", source };
         let (file, chunks) = (self.file.try_clone().map_err(failed)?, download.manifest().clone());
-        let checking = tokio::task::spawn_blocking(move || missing_ranges(&file, older.as_ref(), &chunks));
+        let (keys, size) = (download.keys().cloned(), download.size());
+        let checking = tokio::task::spawn_blocking(move || {
+            missing_ranges(&file, older.as_ref(), &chunks, keys.map(|keys| (keys, size)))
+        });
         let missing = checking.await.map_err(io::Error::other).flatten().map_err(failed)?;
         let total: u64 = missing.iter().map(|range| range.end - range.start).sum();
         let writer = tokio::fs::File::from_std(self.file.try_clone().map_err(failed)?);
@@ -150,16 +153,34 @@ impl Drop for PartFile {
     }
 }
 
-/// Returns the byte ranges that `part` lacks, after copying the matching chunks from `older` into it.
-fn missing_ranges(part: &File, older: Option<&File>, manifest: &Manifest) -> io::Result<Vec<Range<u64>>> {
+/// Returns the byte ranges that `part` lacks, after copying the matching chunks from `older` into it. A sealed
+/// object comes with its keys and the size of its content.
+fn missing_ranges(
+    part: &File,
+    older: Option<&File>,
+    manifest: &Manifest,
+    sealed: Option<(SealKeys, u64)>,
+) -> io::Result<Vec<Range<u64>>> {
     let (mut missing, mut buffer) = (Vec::<Range<u64>>::new(), Vec::new());
+    let size = sealed.as_ref().map_or(manifest.size(), |(_, size)| *size);
+    let mut sealer = sealed.map(|(keys, _)| keys.sealer()).transpose().map_err(io::Error::other)?;
+    if sealer.is_some() && !(manifest.chunk_size() as usize).is_multiple_of(SEGMENT) {
+        return Ok(std::iter::once(0..size).collect());
+    }
     for (number, id) in manifest.chunks().iter().enumerate() {
-        let start = number as u64 * u64::from(manifest.chunk_size());
-        buffer.resize(manifest.chunk_length(number) as usize, 0);
-        let end = start + buffer.len() as u64;
-        let mut is_in =
-            |file: &File| file.read_exact_at(&mut buffer, start).is_ok() && ChunkId::of(&buffer) == *id;
-        if is_in(part) {
+        let stored = number as u64 * u64::from(manifest.chunk_size());
+        let [start, end] = [stored, stored + u64::from(manifest.chunk_size())]
+            .map(|offset| sealer.as_mut().map_or(offset, |sealer| sealer.seek(offset)).min(size));
+        buffer.resize((end - start) as usize, 0);
+        let is_last = number + 1 == manifest.chunks().len();
+        let mut is_in = |file: &File| {
+            file.read_exact_at(&mut buffer, start).is_ok()
+                && match &mut sealer {
+                    Some(sealer) => sealed_id(sealer, stored, &buffer, is_last) == Some(*id),
+                    None => ChunkId::of(&buffer) == *id,
+                }
+        };
+        if start == end || is_in(part) {
             continue;
         }
         if older.is_some_and(is_in) {
@@ -172,6 +193,17 @@ fn missing_ranges(part: &File, older: Option<&File>, manifest: &Manifest) -> io:
         }
     }
     Ok(missing)
+}
+
+/// Returns the id of the chunk at the offset `stored` of a sealed file, from its content.
+fn sealed_id(sealer: &mut Sealer, stored: u64, content: &[u8], is_last: bool) -> Option<ChunkId> {
+    let mut hasher = blake3::Hasher::new();
+    sealer.seek(stored);
+    hasher.update(sealer.push(content).ok()?);
+    if is_last {
+        hasher.update(sealer.finish().ok()?);
+    }
+    Some(ChunkId(hasher.finalize().into()))
 }
 
 #[cfg(test)]
@@ -192,9 +224,29 @@ mod tests {
         });
         part.write_all_at(b"damage", CHUNK + 1).unwrap();
         let tail = 4 * CHUNK..manifest.size();
-        assert_eq!(missing_ranges(&part, None, &manifest).unwrap(), [CHUNK..2 * CHUNK, tail.clone()]);
-        assert_eq!(missing_ranges(&part, Some(&older), &manifest).unwrap(), std::slice::from_ref(&tail));
-        assert_eq!(missing_ranges(&part, None, &manifest).unwrap(), [tail], "the older chunk was copied");
+        assert_eq!(missing_ranges(&part, None, &manifest, None).unwrap(), [CHUNK..2 * CHUNK, tail.clone()]);
+        assert_eq!(
+            missing_ranges(&part, Some(&older), &manifest, None).unwrap(),
+            std::slice::from_ref(&tail)
+        );
+        assert_eq!(
+            missing_ranges(&part, None, &manifest, None).unwrap(),
+            [tail],
+            "the older chunk was copied"
+        );
+    }
+
+    #[test]
+    fn a_sealed_download_resumes_too() {
+        let (keys, content) = (SealKeys::new([[1; 32]]), vec![7; 5 * CHUNK as usize]);
+        let stored = keys.seal(&content).unwrap();
+        let ids = stored.chunks(2 * CHUNK as usize).map(ChunkId::of).collect();
+        let manifest = Manifest::new(stored.len() as u64, 2 * CHUNK as u32, ids).unwrap();
+        let part = tempfile::tempfile().unwrap();
+        part.write_all_at(&content, 0).unwrap();
+        part.write_all_at(b"damage", 3 * CHUNK).unwrap();
+        let missing = missing_ranges(&part, None, &manifest, Some((keys, 5 * CHUNK))).unwrap();
+        assert_eq!(missing, std::slice::from_ref(&(2 * (CHUNK - 24)..4 * (CHUNK - 24))));
     }
 
     #[test]

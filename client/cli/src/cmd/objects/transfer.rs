@@ -250,7 +250,7 @@ pub(crate) async fn get(context: &Context, args: GetArgs) -> Result<(), Failure>
     let store = context.connect().await?;
     let range = args.range.map(|(first, last)| first..last.map_or(u64::MAX, |last| last.saturating_add(1)));
     let download = store.get(&source, range).await.map_err(|error| suggest_recursive(error, &args.source))?;
-    let (size, is_whole) = (download.length(), download.length() == download.manifest().size());
+    let (size, is_whole) = (download.length(), download.length() == download.size());
     let shown = Shown::new("get", size, true, context.quiet);
     let progress = Some(shown.callback());
     let out = destination(args.out, &source)?;

@@ -7,6 +7,7 @@ use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use rustix::fs::OFlags;
+use wmall_client::{SealKeys, sealed_size};
 use wmall_manifest::Manifest;
 use wmall_proto::{ChunkId, FileId};
 
@@ -61,9 +62,22 @@ pub(super) fn open(path: &Path) -> io::Result<File> {
     if file.metadata()?.is_file() { Ok(file) } else { Err(io::Error::other("it is not a regular file")) }
 }
 
-/// Returns the CID that the first `size` bytes of the file have with `chunk_size`, or `None` if the file is
-/// shorter. Rewinds the file.
-pub(super) fn cid(mut file: &File, size: u64, chunk_size: u32) -> io::Result<Option<FileId>> {
+/// Returns the CID that the first `size` bytes of the file have with `chunk_size` and a sealed bucket's `keys`, or
+/// `None` if the file is shorter. Rewinds the file.
+pub(super) fn cid(
+    mut file: &File,
+    size: u64,
+    chunk_size: u32,
+    keys: Option<SealKeys>,
+) -> io::Result<Option<FileId>> {
+    let cid = match keys {
+        Some(keys) => cid_of(keys.reader(file.take(size))?, sealed_size(size), chunk_size),
+        None => cid_of(file, size, chunk_size),
+    };
+    file.rewind().and(cid)
+}
+
+fn cid_of(mut stored: impl Read, size: u64, chunk_size: u32) -> io::Result<Option<FileId>> {
     let (mut chunks, mut buffer) = (Vec::new(), vec![0; size.min(BUFFER_BYTES) as usize]);
     let mut left = size;
     while left > 0 {
@@ -71,10 +85,8 @@ pub(super) fn cid(mut file: &File, size: u64, chunk_size: u32) -> io::Result<Opt
         left -= in_chunk;
         while in_chunk > 0 {
             let part = &mut buffer[..in_chunk.min(BUFFER_BYTES) as usize];
-            match file.read_exact(part) {
-                Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
-                    return file.rewind().map(|()| None);
-                }
+            match stored.read_exact(part) {
+                Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(None),
                 read => read?,
             }
             hasher.update(part);
@@ -82,7 +94,6 @@ pub(super) fn cid(mut file: &File, size: u64, chunk_size: u32) -> io::Result<Opt
         }
         chunks.push(ChunkId(hasher.finalize().into()));
     }
-    file.rewind()?;
     Ok(Some(Manifest::new(size, chunk_size, chunks).map_err(io::Error::other)?.id()))
 }
 

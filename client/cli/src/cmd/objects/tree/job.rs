@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tracing::Instrument;
-use wmall_client::{Client, Progress, PutOptions, Source};
+use wmall_client::{Client, Progress, PutOptions, SealKeys, Source};
 use wmall_proto::chunk::DEFAULT_CHUNK_SIZE;
 use wmall_proto::file::ObjectRecord;
 use wmall_proto::{BucketName, ObjectName};
@@ -115,17 +115,27 @@ impl Job {
         // Decide this before reading: the file must have been at rest for the whole read.
         let at_rest = !stamp.is_recent();
         let (path, usual) = (self.directory.join(name), self.put.chunk_size.unwrap_or(DEFAULT_CHUNK_SIZE));
-        let mut same = self.has_cid(&path, object, usual).await;
+        let keys = match self.client.seal_keys(&self.remote.bucket).await? {
+            Some(keys) => Some(self.client.sealed_with(keys, object.file).await?),
+            None => None,
+        };
+        let mut same = self.has_cid(&path, object, usual, keys.clone()).await;
         if !same && let Some(chunk_size) = self.chunk_size_of(name).await?.filter(|size| *size != usual) {
-            same = self.has_cid(&path, object, chunk_size).await;
+            same = self.has_cid(&path, object, chunk_size, keys).await;
         }
         self.matches.iter().filter(|_| same && at_rest).for_each(|matches| matches.add(key));
         Ok(same)
     }
 
-    async fn has_cid(&self, path: &Path, object: &ObjectRecord, chunk_size: u32) -> bool {
+    async fn has_cid(
+        &self,
+        path: &Path,
+        object: &ObjectRecord,
+        chunk_size: u32,
+        keys: Option<SealKeys>,
+    ) -> bool {
         let (path, size) = (path.to_path_buf(), object.size);
-        let cid = self.blocking(move || content::cid(&content::open(&path)?, size, chunk_size)).await;
+        let cid = self.blocking(move || content::cid(&content::open(&path)?, size, chunk_size, keys)).await;
         cid.is_ok_and(|cid| cid == Some(object.file))
     }
 

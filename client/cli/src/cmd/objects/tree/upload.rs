@@ -150,13 +150,15 @@ async fn attempt(job: &Job, path: &Path, stamp: Stamp, mut options: PutOptions) 
         return job.client.put(&mut &read.ok_or_else(changed)?[..], &options).await.map(drop);
     }
     let chunk_size = options.chunk_size.unwrap_or(DEFAULT_CHUNK_SIZE);
+    let keys = job.client.seal_keys(&job.remote.bucket).await?;
     let opening = move || {
         let file = content::open(&path)?;
         if !stamp.still_describes(&file)? {
             return Ok(None);
         }
         // The stamp of a recently changed file may miss a write, so two reads must give the same CID.
-        let expected = if stamp.is_recent() { content::cid(&file, stamp.size, chunk_size)? } else { None };
+        let expected =
+            if stamp.is_recent() { content::cid(&file, stamp.size, chunk_size, keys)? } else { None };
         Ok(Some((file.try_clone()?, file, expected)))
     };
     let (handle, file, expected) = job.blocking(opening).await.map_err(unreadable)?.ok_or_else(changed)?;

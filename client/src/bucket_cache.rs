@@ -1,0 +1,105 @@
+//! Caches each bucket's pool and keys briefly, and converts the sizes and attributes of sealed objects.
+
+use std::collections::HashMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use data_encoding::BASE64_NOPAD;
+use wmall_proto::attributes::Attributes;
+use wmall_proto::file::ListEntry;
+use wmall_proto::{BucketName, ErrorCode, PoolId, RpcError};
+
+use crate::seal::{SealKeys, content_size};
+
+const MAX_BUCKETS: usize = 4096;
+/// How long a client may go on with a key that has been rotated.
+const MAX_AGE: Duration = Duration::from_secs(2);
+/// Age at which one caller looks a bucket up again, while the others still use the entry.
+const REFRESH_AGE: Duration = Duration::from_secs(1);
+
+/// Where and how a bucket stores its objects.
+#[derive(Clone)]
+pub(crate) struct Place {
+    pub(crate) pool: PoolId,
+    /// For a sealed bucket: its keys, or why this client cannot use them.
+    pub(crate) sealed: Option<Result<SealKeys, RpcError>>,
+}
+
+impl Place {
+    pub(crate) fn keys(&self) -> Result<Option<SealKeys>, RpcError> {
+        self.sealed.clone().transpose()
+    }
+
+    /// Replaces a stored size with that of the content.
+    pub(crate) fn correct(&self, size: &mut u64) {
+        if self.sealed.is_some() {
+            *size = content_size(*size).unwrap_or(*size);
+        }
+    }
+
+    pub(crate) fn correct_entry(&self, entry: &mut ListEntry) {
+        if let ListEntry::Object(object) = entry {
+            self.correct(&mut object.record.size);
+        }
+    }
+
+    /// Encrypts the ETag and the headers' values. An MD5 or a checksum would let anyone confirm a guess of the content.
+    pub(crate) fn seal(&self, mut attributes: Attributes) -> Result<Attributes, RpcError> {
+        let Some(keys) = self.keys()? else { return Ok(attributes) };
+        attributes.etag = BASE64_NOPAD.encode(&keys.seal(attributes.etag.as_bytes())?);
+        for (_, value) in &mut attributes.headers {
+            *value = keys.seal(value)?;
+        }
+        Ok(attributes)
+    }
+
+    /// Undoes [`Self::seal`].
+    pub(crate) fn open(&self, mut attributes: Attributes) -> Result<Attributes, RpcError> {
+        let Some(keys) = self.keys()? else { return Ok(attributes) };
+        let etag = BASE64_NOPAD.decode(attributes.etag.as_bytes());
+        let etag =
+            etag.map_err(|_| RpcError::new(ErrorCode::Corrupt, "the object was stored without encryption"))?;
+        attributes.etag = String::from_utf8_lossy(&keys.open(&etag)?).into();
+        for (_, value) in &mut attributes.headers {
+            *value = keys.open(value)?.into();
+        }
+        Ok(attributes)
+    }
+}
+
+struct Entry {
+    place: Place,
+    /// When the lookup began.
+    since: Instant,
+    is_refreshing: bool,
+}
+
+#[derive(Default)]
+pub(crate) struct BucketCache(Mutex<HashMap<BucketName, Entry>>);
+
+impl BucketCache {
+    fn entries(&self) -> MutexGuard<'_, HashMap<BucketName, Entry>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns `None` if the caller must look the bucket up.
+    pub(crate) fn get(&self, name: &BucketName) -> Option<Place> {
+        let mut entries = self.entries();
+        let entry = entries.get_mut(name).filter(|entry| entry.since.elapsed() < MAX_AGE)?;
+        let refreshes =
+            entry.since.elapsed() >= REFRESH_AGE && !std::mem::replace(&mut entry.is_refreshing, true);
+        (!refreshes).then(|| entry.place.clone())
+    }
+
+    pub(crate) fn add(&self, name: &BucketName, place: Place, since: Instant) {
+        let mut entries = self.entries();
+        if entries.len() >= MAX_BUCKETS {
+            entries.clear();
+        }
+        entries.insert(name.clone(), Entry { place, since, is_refreshing: false });
+    }
+
+    pub(crate) fn forget(&self, name: &BucketName) {
+        self.entries().remove(name);
+    }
+}

@@ -1,0 +1,362 @@
+//! Encrypts content deterministically, in segments that can be read alone.
+//!
+//! A segment is a key id, and AES-256-GCM-SIV of its part of the content, with its number as the nonce. That cipher
+//! tolerates repeated nonces: it reveals only that two segments with the same number are equal, which deduplication
+//! needs. The last segment is always short, so a file that is cut at a segment's end has an invalid size.
+
+use std::io::{self, Read};
+use std::ops::Range;
+use std::sync::Arc;
+
+use aws_lc_rs::aead::{AES_256_GCM_SIV, Aad, LessSafeKey, Nonce, UnboundKey};
+use bytes::Bytes;
+use wmall_proto::{ErrorCode, RpcError};
+
+/// Stored size of every segment but the last, in bytes. It divides the usual chunk sizes.
+pub const SEGMENT: usize = 64 << 10;
+/// Start of the reason of every error in decrypting.
+pub(crate) const UNDECRYPTABLE: &str = "the file cannot be decrypted";
+const ID_BYTES: usize = 8;
+const OVERHEAD: usize = ID_BYTES + 16;
+/// Bytes of content in a full segment.
+const PAYLOAD: usize = SEGMENT - OVERHEAD;
+
+type KeyId = [u8; ID_BYTES];
+
+/// Returns the stored size of content of this size.
+pub fn sealed_size(content: u64) -> u64 {
+    content.saturating_add((content / PAYLOAD as u64 + 1) * OVERHEAD as u64)
+}
+
+/// Returns the size of the content of a sealed file.
+///
+/// # Errors
+///
+/// `Corrupt` if no sealed file has this size.
+pub fn content_size(stored: u64) -> Result<u64, RpcError> {
+    let last = (stored % SEGMENT as u64).checked_sub(OVERHEAD as u64).ok_or_else(damaged)?;
+    Ok(stored / SEGMENT as u64 * PAYLOAD as u64 + last)
+}
+
+fn damaged() -> RpcError {
+    RpcError::new(
+        ErrorCode::Corrupt,
+        format!("{UNDECRYPTABLE}: it was altered, or was stored without encryption"),
+    )
+    .hint("`wmall get CID` downloads the stored bytes")
+}
+
+fn nonce(number: u64) -> Nonce {
+    let mut bytes = [0; 12];
+    bytes[..8].copy_from_slice(&number.to_le_bytes());
+    Nonce::assume_unique_for_key(bytes)
+}
+
+fn cipher(secret: &[u8; 32]) -> Result<LessSafeKey, RpcError> {
+    UnboundKey::new(&AES_256_GCM_SIV, secret).map(LessSafeKey::new).map_err(RpcError::internal)
+}
+
+/// The keys of sealed content. The last one encrypts, and all of them decrypt.
+#[derive(Clone)]
+pub struct SealKeys(Arc<[(KeyId, [u8; 32])]>);
+
+impl SealKeys {
+    /// Creates the set from random secrets, the current one last.
+    pub fn new(secrets: impl IntoIterator<Item = [u8; 32]>) -> Self {
+        let id = |secret: &[u8; 32]| {
+            std::array::from_fn(|at| blake3::derive_key("wmall 2026 seal key id v1", secret)[at])
+        };
+        Self(secrets.into_iter().map(|secret| (id(&secret), secret)).collect())
+    }
+
+    /// Returns the number of keys.
+    pub fn count(&self) -> usize {
+        self.0.len()
+    }
+
+    fn find(&self, id: &[u8]) -> Result<&(KeyId, [u8; 32]), RpcError> {
+        self.0.iter().find(|(known, _)| known == id).ok_or_else(|| {
+            RpcError::new(ErrorCode::Denied, format!("{UNDECRYPTABLE} with any key that this client has"))
+                .hint(
+                    "after a rotation, try again in two seconds; `wmall get CID` downloads the stored bytes",
+                )
+        })
+    }
+
+    /// Returns only the key that sealed the file that starts with these bytes.
+    pub(crate) fn only_that_of(&self, start: &[u8]) -> Option<Self> {
+        Some(Self([*self.find(start.get(..ID_BYTES)?).ok()?].into()))
+    }
+
+    /// Starts encrypting a file.
+    ///
+    /// # Errors
+    ///
+    /// `Internal` if there is no key.
+    pub fn sealer(&self) -> Result<Sealer, RpcError> {
+        let (id, secret) = self.0.last().ok_or_else(|| RpcError::internal("there is no key to seal with"))?;
+        Ok(Sealer { id: *id, cipher: cipher(secret)?, number: 0, buffer: Vec::new(), sealed: 0 })
+    }
+
+    /// Encrypts a small file.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::sealer`].
+    pub fn seal(&self, content: &[u8]) -> Result<Vec<u8>, RpcError> {
+        let mut sealer = self.sealer()?;
+        let full = sealer.push(content)?.to_vec();
+        Ok([&full, sealer.finish()?].concat())
+    }
+
+    /// Decrypts a small file.
+    ///
+    /// # Errors
+    ///
+    /// As [`Opener::push`].
+    pub fn open(&self, stored: &[u8]) -> Result<Bytes, RpcError> {
+        let size = content_size(stored.len() as u64)?;
+        self.opener(size, 0..size).push(stored)
+    }
+
+    /// Returns the stored form of `content` as a stream.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::sealer`].
+    pub fn reader<R: Read>(&self, content: R) -> io::Result<impl Read + use<R>> {
+        let sealer = self.sealer().map_err(io::Error::other)?;
+        Ok(Sealing { content: Some(content), sealer, input: Vec::new(), ready: 0..0 })
+    }
+
+    /// Starts decrypting a range of a file whose content has `size` bytes.
+    pub fn opener(&self, size: u64, range: Range<u64>) -> Opener {
+        let (first, stored) = (range.start / PAYLOAD as u64, sealed_size(size));
+        // Reading to the end includes the last segment even if it is empty, so that the size is authenticated.
+        let end = if range.end < size { range.end.div_ceil(PAYLOAD as u64) * SEGMENT as u64 } else { stored };
+        let stored = first * SEGMENT as u64..end.min(stored);
+        Opener { keys: self.clone(), cipher: None, range, stored, segment: Vec::new() }
+    }
+}
+
+/// Encrypts a file piece by piece.
+pub struct Sealer {
+    id: KeyId,
+    cipher: LessSafeKey,
+    /// Number of the segment that is being filled.
+    number: u64,
+    /// Segments that have been returned, up to `sealed`, and then the segment that is being filled.
+    buffer: Vec<u8>,
+    sealed: usize,
+}
+
+impl Sealer {
+    /// Continues at a stored offset, which must be a multiple of [`SEGMENT`]. Returns the offset in the content.
+    pub fn seek(&mut self, stored: u64) -> u64 {
+        (self.number, self.sealed) = (stored / SEGMENT as u64, self.buffer.len());
+        self.number * PAYLOAD as u64
+    }
+
+    /// Returns how many bytes of content have been added.
+    pub(crate) fn content_size(&self) -> u64 {
+        self.number * PAYLOAD as u64 + (self.buffer.len() - self.sealed).saturating_sub(ID_BYTES) as u64
+    }
+
+    /// Adds content, and returns the segments that it completes.
+    ///
+    /// # Errors
+    ///
+    /// `Internal` if the cipher fails.
+    pub fn push(&mut self, mut content: &[u8]) -> Result<&[u8], RpcError> {
+        self.buffer.drain(..std::mem::take(&mut self.sealed));
+        loop {
+            if self.buffer.len() == self.sealed {
+                self.buffer.extend_from_slice(&self.id);
+            }
+            let room = ID_BYTES + PAYLOAD - (self.buffer.len() - self.sealed);
+            let Some((now, rest)) = content.split_at_checked(room) else { break };
+            self.buffer.extend_from_slice(now);
+            self.seal_segment()?;
+            content = rest;
+        }
+        self.buffer.extend_from_slice(content);
+        Ok(&self.buffer[..self.sealed])
+    }
+
+    /// Returns the last segment.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::push`].
+    pub fn finish(&mut self) -> Result<&[u8], RpcError> {
+        self.push(&[])?;
+        self.seal_segment().map(|()| &self.buffer[..])
+    }
+
+    fn seal_segment(&mut self) -> Result<(), RpcError> {
+        let content = &mut self.buffer[self.sealed + ID_BYTES..];
+        let tag = self.cipher.seal_in_place_separate_tag(nonce(self.number), Aad::empty(), content);
+        self.buffer.extend_from_slice(tag.map_err(RpcError::internal)?.as_ref());
+        (self.number, self.sealed) = (self.number + 1, self.buffer.len());
+        Ok(())
+    }
+}
+
+struct Sealing<R> {
+    /// `None` after its end.
+    content: Option<R>,
+    sealer: Sealer,
+    input: Vec<u8>,
+    /// The bytes of the sealer's buffer that have not been read.
+    ready: Range<usize>,
+}
+
+impl<R: Read> Read for Sealing<R> {
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        while self.ready.is_empty() {
+            let Some(content) = &mut self.content else { return Ok(0) };
+            self.input.resize(PAYLOAD, 0);
+            let sealed = match content.read(&mut self.input)? {
+                0 => {
+                    self.content = None;
+                    self.sealer.finish()
+                }
+                read => self.sealer.push(&self.input[..read]),
+            };
+            self.ready = 0..sealed.map_err(io::Error::other)?.len();
+        }
+        let read = (&self.sealer.buffer[self.ready.clone()]).read(into)?;
+        self.ready.start += read;
+        Ok(read)
+    }
+}
+
+/// Decrypts a range of a file from the stored bytes that cover it.
+pub struct Opener {
+    keys: SealKeys,
+    cipher: Option<(KeyId, LessSafeKey)>,
+    range: Range<u64>,
+    /// The stored bytes that have not been decrypted. They start at a segment.
+    stored: Range<u64>,
+    segment: Vec<u8>,
+}
+
+impl Opener {
+    /// Returns the stored bytes that [`Self::push`] must be given, in order.
+    pub fn stored_range(&self) -> Range<u64> {
+        self.stored.clone()
+    }
+
+    /// Adds stored bytes, and returns the authenticated content that they complete. It may be empty.
+    ///
+    /// # Errors
+    ///
+    /// `Denied` if a segment was sealed with an unknown key, `Corrupt` if it was altered or moved.
+    pub fn push(&mut self, mut stored: &[u8]) -> Result<Bytes, RpcError> {
+        let mut content = Vec::new();
+        while !self.stored.is_empty() {
+            let length = (self.stored.end - self.stored.start).min(SEGMENT as u64) as usize;
+            let Some((now, rest)) = stored.split_at_checked(length - self.segment.len()) else {
+                self.segment.extend_from_slice(stored);
+                break;
+            };
+            content.reserve(length + rest.len() / SEGMENT * SEGMENT);
+            if self.segment.is_empty() {
+                self.open_segment(now, &mut content)?;
+            } else {
+                let mut segment = std::mem::take(&mut self.segment);
+                segment.extend_from_slice(now);
+                self.open_segment(&segment, &mut content)?;
+                segment.clear();
+                self.segment = segment;
+            }
+            stored = rest;
+        }
+        Ok(content.into())
+    }
+
+    /// Decrypts the next segment, and appends the part that lies in the range.
+    fn open_segment(&mut self, segment: &[u8], content: &mut Vec<u8>) -> Result<(), RpcError> {
+        let (id, sealed) = segment.split_at_checked(ID_BYTES).ok_or_else(damaged)?;
+        let known = match self.cipher.take().filter(|(known, _)| known == id) {
+            Some(known) => known,
+            None => self.keys.find(id).and_then(|(id, secret)| Ok((*id, cipher(secret)?)))?,
+        };
+        let (number, start) = (self.stored.start / SEGMENT as u64, content.len());
+        content.extend_from_slice(sealed);
+        let opened =
+            self.cipher.insert(known).1.open_in_place(nonce(number), Aad::empty(), &mut content[start..]);
+        let length = opened.map_err(|_| damaged())?.len() as u64;
+        let within =
+            |offset: u64| start + offset.saturating_sub(number * PAYLOAD as u64).min(length) as usize;
+        content.truncate(within(self.range.end));
+        content.drain(start..within(self.range.start));
+        self.stored.start += segment.len() as u64;
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn content(size: usize) -> Vec<u8> {
+        (0..size).map(|at| (at % 251) as u8).collect()
+    }
+
+    #[test]
+    fn every_range_opens_however_the_bytes_arrive() {
+        let keys = SealKeys::new([[1; 32]]);
+        for size in [0, 1, PAYLOAD - 1, PAYLOAD, PAYLOAD + 1, 3 * PAYLOAD] {
+            let (content, mut streamed) = (content(size), Vec::new());
+            let stored = keys.seal(&content).unwrap();
+            keys.reader(&content[..]).unwrap().read_to_end(&mut streamed).unwrap();
+            assert!(streamed == stored && keys.open(&stored).unwrap() == content);
+            assert_eq!(
+                (sealed_size(size as u64), content_size(stored.len() as u64)),
+                (stored.len() as u64, Ok(size as u64))
+            );
+            let edges = [0, 1, PAYLOAD - 1, PAYLOAD, PAYLOAD + 1, 2 * PAYLOAD, size];
+            let ranges = edges.iter().flat_map(|start| edges.map(|end| *start..end));
+            for (range, piece) in ranges
+                .filter(|range| !range.is_empty() && range.end <= size)
+                .zip([999, SEGMENT, 1 << 20].iter().cycle())
+            {
+                let mut opener = keys.opener(size as u64, range.start as u64..range.end as u64);
+                let Range { start, end } = opener.stored_range();
+                let pieces = stored[start as usize..end as usize].chunks(*piece);
+                assert!(
+                    pieces.flat_map(|piece| opener.push(piece).unwrap()).eq(content[range].iter().copied())
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn altered_moved_and_cut_segments_are_rejected() {
+        let keys = SealKeys::new([[1; 32]]);
+        let stored = keys.seal(&content(2 * PAYLOAD + 5)).unwrap();
+        let swapped = [&stored[SEGMENT..2 * SEGMENT], &stored[..SEGMENT], &stored[2 * SEGMENT..]].concat();
+        let mut flipped = stored.clone();
+        flipped[SEGMENT + 100] ^= 1;
+        let cuts =
+            [0, SEGMENT, 2 * SEGMENT, SEGMENT + OVERHEAD, stored.len() - 1].map(|end| stored[..end].to_vec());
+        for bad in cuts.iter().chain([&swapped, &flipped]) {
+            assert_eq!(keys.open(bad).unwrap_err().code, ErrorCode::Corrupt);
+        }
+    }
+
+    #[test]
+    fn a_rotated_set_opens_old_files_and_the_old_set_opens_no_new_one() {
+        let (old, new) = (SealKeys::new([[1; 32]]), SealKeys::new([[1; 32], [2; 32]]));
+        assert_eq!(new.open(&old.seal(b"old").unwrap()).unwrap(), &b"old"[..]);
+        assert_eq!(old.open(&new.seal(b"new").unwrap()).unwrap_err().code, ErrorCode::Denied);
+    }
+
+    /// Stored files depend on these bytes.
+    #[test]
+    fn the_format_is_stable() {
+        let stored = SealKeys::new([[1; 32]]).seal(b"wmall").unwrap();
+        assert_eq!(wmall_proto::ids::to_hex(&stored), "GOLDEN");
+    }
+}
