@@ -18,6 +18,7 @@ mod index;
 mod mempool;
 mod network;
 mod node;
+mod proofs;
 mod rpc;
 mod signatures;
 mod status;

@@ -23,6 +23,7 @@ use crate::ids::{AccountId, TransactionId};
 use crate::keys::{self, Key};
 use crate::money::{self, MoneyError, fee_pot};
 use crate::parameters::Parameters;
+use crate::proofs::{Proofs, VerifyProofs, weight_of};
 use crate::protocol::{self, PERMITS, Rules};
 use crate::runtime::Runtime;
 use crate::seats::Seats;
@@ -72,6 +73,21 @@ pub struct Executed {
 /// Returns [`StateError`] if the state cannot be read or holds a corrupt value, or if the protocol version in
 /// force is newer than this release. A transaction that fails or is skipped is not an error; see [`Executed::outcomes`].
 pub fn execute(runtime: &dyn Runtime, below: &dyn State, block: &Block) -> Result<Executed, StateError> {
+    execute_with(runtime, below, block, &|all| runtime.verify_proofs(all))
+}
+
+/// Like [`execute`], and first passes the transactions that have proofs to `verify`. It must return what
+/// [`Runtime::verify_proofs`] would, and may use several threads.
+///
+/// # Errors
+///
+/// As [`execute`].
+pub fn execute_with(
+    runtime: &dyn Runtime,
+    below: &dyn State,
+    block: &Block,
+    verify: VerifyProofs<'_>,
+) -> Result<Executed, StateError> {
     let mut state = Overlay::new(below);
     // The state stores the frontier of the block history tree, so the tree can be extended from any snapshot.
     let mut history: Frontier = state.read(&keys::history()).unwrap_or_default();
@@ -80,7 +96,8 @@ pub fn execute(runtime: &dyn Runtime, below: &dyn State, block: &Block) -> Resul
     enter_epoch(&mut state, block.epoch);
     state.keep();
     let rules = Rules::of(&state)?;
-    let mut execution = Execution { runtime, block, rules, work: 0, reason: None };
+    let proofs = Proofs::verified((runtime, rules.protocol), &block.transactions, verify);
+    let mut execution = Execution { runtime, block, rules, work: 0, proofs, reason: None };
     let scheduled = execution.run_due(&mut state);
     let (mut outcomes, mut fees) = (Vec::with_capacity(block.transactions.len()), 0u64);
     for transaction in &block.transactions {
@@ -135,6 +152,7 @@ struct Execution<'a> {
     rules: Rules,
     /// The work done so far.
     work: u64,
+    proofs: Proofs,
     /// The human-readable cause if the last transaction failed or was skipped.
     reason: Option<String>,
 }
@@ -246,10 +264,12 @@ impl Execution<'_> {
         sender.advance(unsigned.lane);
         let free_act = free_act((runtime, self.rules.protocol), state, unsigned, now);
         // Free system transactions always fit, so that full blocks cannot keep the council out.
-        if self.work >= BLOCK_WORK && free_act.is_none() {
+        let weight = weight_of((runtime, self.rules.protocol), &unsigned.body);
+        if self.work >= BLOCK_WORK && free_act.is_none() || !self.proofs.has_room(weight) {
             return Err(Skipped::BlockFull);
         }
-        let (rules, rule) = (self.rules, if free_act.is_some() { FeeRule::FREE } else { self.rules.fees });
+        let (rules, rule) =
+            (self.rules, if free_act.is_some() { FeeRule::FREE } else { self.rules.fees.with_proof(weight) });
         let is_barred =
             |state: &Overlay<'_>, fee: u64| free_act.is_none() && lacks_permit(state, &rules, &payer, fee);
         // The nonce and the free-transaction count are consumed whether or not the body succeeds.
@@ -274,8 +294,9 @@ impl Execution<'_> {
         }
         use_up(state);
         let (module, origin) = (unsigned.body.module, (ChainId(Digest(unsigned.chain)), unsigned.sender, id));
+        let is_proven = weight == 0 || self.proofs.admit(runtime, (unsigned, &id), weight);
         let done = self.call(state, (module, Authority::Transaction(transaction)), origin, |context| {
-            runtime.run(transaction, context)
+            if is_proven { runtime.run(transaction, context) } else { Err(Fault::BadProof as u16) }
         });
         let new_leaves = state.new_leaves();
         let fee = rule.fee(bytes, new_leaves);
@@ -324,7 +345,7 @@ pub fn would_skip(
     let payer = unsigned.fee_payer.unwrap_or(unsigned.sender);
     let signed = [unsigned.sender, payer].iter().all(|id| signed_for(&state, transaction, id).is_some());
     let rules = Rules::of(&state)?;
-    let rule = rules.fees;
+    let rule = rules.fees.with_proof(weight_of((runtime, rules.protocol), &unsigned.body));
     // An account's first transaction adds its leaf to the state, whatever the body does.
     let is_new = unsigned.nonce == 0 && state.read::<Account>(&keys::account(&unsigned.sender)).is_none();
     let fee = rule.fee(length(transaction), is_new.into());
@@ -348,7 +369,7 @@ pub fn would_skip(
 /// Simulates a transaction in a block at the height and time in `place`. Returns its receipt with the fee, or
 /// why it would be skipped.
 ///
-/// The nonce, expiry time and maximum fee are ignored. Signatures are not verified, so placeholder bytes will
+/// The nonce, expiry time and maximum fee are ignored. Signatures and proofs are not verified, so placeholder bytes will
 /// do, but the public keys must be those of the real signers.
 ///
 /// # Errors
@@ -397,8 +418,14 @@ pub fn simulate(
     let (none, transactions) = (Digest([0; 32]), Vec::new());
     let epoch = Seats::of(&state).epoch;
     let block = Block { sequence, epoch, time, parent: none, proposal: none, transactions };
-    let mut execution =
-        Execution { runtime, block: &block, rules: Rules::of(&state)?, work: 0, reason: None };
+    let mut execution = Execution {
+        runtime,
+        block: &block,
+        rules: Rules::of(&state)?,
+        work: 0,
+        proofs: Proofs::assumed(),
+        reason: None,
+    };
     let outcome = execution.run(&mut state, &transaction, transaction.unsigned.id());
     state.finish().map(|_| Simulated { outcome, reason: execution.reason })
 }

@@ -35,6 +35,9 @@ pub enum Fault {
     /// Another asset has the symbol.
     #[error("another asset has this symbol")]
     SymbolTaken = 10,
+    /// The transaction's zero-knowledge proof does not verify.
+    #[error("the proof is invalid, or was made for another transaction")]
+    BadProof = 11,
 }
 
 impl Fault {
@@ -49,5 +52,6 @@ impl Fault {
         Self::UnknownHold,
         Self::BadSymbol,
         Self::SymbolTaken,
+        Self::BadProof,
     ];
 }

@@ -27,6 +27,13 @@ impl FeeRule {
     /// The schedule under which all transactions are free.
     pub const FREE: Self = Self { asset: AssetId(0), base: 0, per_byte: 0, per_leaf: 0 };
 
+    /// Returns the schedule for a transaction whose proof has this [weight](crate::Runtime::proof_weight). Each unit
+    /// costs as much as a plain transfer of 256 bytes.
+    #[must_use]
+    pub fn with_proof(self, weight: u32) -> Self {
+        Self { base: self.fee(256, 0).saturating_mul(weight.into()).saturating_add(self.base), ..self }
+    }
+
     /// Returns the fee for a transaction of `bytes` bytes that adds `new_leaves` keys. Saturates at
     /// `u64::MAX`, which is unpayable in practice.
     pub fn fee(&self, bytes: usize, new_leaves: u64) -> u64 {

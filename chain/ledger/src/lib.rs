@@ -49,6 +49,7 @@ mod ordered;
 mod pages;
 mod parameters;
 mod parts;
+mod proofs;
 mod protocol;
 mod range;
 mod reader;
@@ -73,7 +74,8 @@ pub use context::{BLOCK_WORK, Context, TRANSACTION_WORK};
 pub use due::DUE_AT_ONCE;
 pub use events::{HoldState, LedgerEvent};
 pub use execute::{
-    Executed, FEE_TOO_LOW, FREE_ACTS, FREE_GOV_ACTS, Simulated, estimate, execute, simulate, would_skip,
+    Executed, FEE_TOO_LOW, FREE_ACTS, FREE_GOV_ACTS, Simulated, estimate, execute, execute_with, simulate,
+    would_skip,
 };
 pub use fault::Fault;
 pub use fees::FeeRule;
@@ -89,6 +91,7 @@ pub use ordered::{OrderedTransaction, join_batch, read_batch, split_batch};
 pub use pages::{PageId, PagedState, Pages, Updated, is_inner, page_leaves, update};
 pub use parameters::{BadParameters, MAX_BLOCK_BYTES, Parameters};
 pub use parts::{join_parts, join_ranges, part_bits, part_of, part_root, range_root};
+pub use proofs::{BLOCK_PROOF_WEIGHT, VerifyProofs};
 pub use protocol::{ModuleParameter, NEWEST_PROTOCOL, PERMITS, RESTRICTED};
 pub use range::KeyRange;
 pub use reader::{InEpoch, Reader};

@@ -50,6 +50,16 @@ pub trait Runtime {
         false
     }
 
+    /// Returns the cost of verifying the body's zero-knowledge proof, in signature checks, or 0 if it has none.
+    fn proof_weight(&self, _body: &Body) -> u32 {
+        0
+    }
+
+    /// Returns for each transaction whether its proof is valid. A result must not depend on the other transactions.
+    fn verify_proofs(&self, all: &[&Unsigned]) -> Vec<bool> {
+        vec![false; all.len()]
+    }
+
     /// Returns the parameters of the ledger and of all modules.
     fn parameters(&self) -> &[ModuleParameter] {
         &[RESTRICTED]

@@ -18,7 +18,7 @@ use crate::registry::accounts;
 use crate::reserve::{BASKET, GATEWAYS};
 use crate::settlement::{DEPOSITS, STATEMENTS};
 use crate::wmall::{EQUITY_MODULE, HANDED_OVER, LISTED, WMALL};
-use crate::{equity, gov, mall, market};
+use crate::{channels, credentials, equity, gov, mall, market, private, shielded};
 
 /// How much of a transaction a caller may see.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -96,6 +96,16 @@ impl Viewer {
             gov::PROPOSALS.key(&first),
             mall::SHOPS.key(&nobody),
             mall::PRODUCTS.key(&first),
+            channels::PEERS.key(&[0; 32]),
+            // Anyone may relay a transfer.
+            channels::OUTBOX.key(&first),
+            channels::CLAIMED.key(&([0; 32], 0)),
+            private::READERS.key(&nobody),
+            private::COLLECTIONS.key(&String::new()),
+            private::RECORDS.key(&first),
+            credentials::ISSUERS.key(&nobody),
+            credentials::PURPOSES.key(&credentials::PurposeId { owner: nobody, name: String::new() }),
+            shielded::POOLS.key(&first),
         ];
         if self.is_auditor
             || public.iter().any(is_in)
@@ -109,6 +119,16 @@ impl Viewer {
             return Ok(state.get(&mall::ORDERS, &Position(at))?.is_none_or(|order| {
                 [order.buyer, order.merchant].iter().any(|party| self.accounts.contains(party))
                     || self.governs && order.entered_ms(mall::OrderState::Disputed).is_some()
+            }));
+        }
+        if is_in(&shielded::NOTES.key(&first)) {
+            let note = state.get(&shielded::NOTES, &Position(at))?;
+            return Ok(note.is_none_or(|note| self.accounts.contains(&note.output.owner)));
+        }
+        if is_in(&credentials::HOLDERS.key(&first)) {
+            let holder = state.get(&credentials::HOLDERS, &Position(at))?;
+            return Ok(holder.is_none_or(|holder| {
+                [holder.account, holder.issuer].iter().any(|party| self.accounts.contains(party))
             }));
         }
         let group = Position(at >> 96);
@@ -129,6 +149,9 @@ fn audience_of_action(Unsigned { sender, body, .. }: &Unsigned) -> (Audience, bo
     // A step that closes an order also pays its referrer, who must not learn the buyer.
     if let Some(mall::Act::Update { .. }) = act_in::<Mall>(body) {
         return (Audience::Auditors, true);
+    }
+    if let Some(credentials::Act::Certify { certificates }) = act_in::<credentials::Credentials>(body) {
+        return (Audience::Auditors, certificates.len() > 1);
     }
     match (act_in::<Assets>(body), act_in::<Exchange>(body)) {
         (Some(assets::Act::Transfer { outputs, .. }), _) => (Audience::Auditors, outputs.len() > 1),

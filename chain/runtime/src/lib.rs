@@ -19,6 +19,10 @@
 //! | 15 | [`market`] | 3 | clears limit orders in auctions; swaps, buyback and the treasury's offer |
 //! | 16 | [`gov`] | 3 | elects the validators, and decides on proposals |
 //! | 17 | [`mall`] | 3 | keeps catalogues, orders with their escrow, ratings and advertising |
+//! | 18 | [`channels`] | 3 | marks a chain as a channel, and moves an asset between two chains |
+//! | 19 | [`private`] | 3 | keeps readers' keys, and commitments to private records |
+//! | 20 | [`credentials`] | 3 | enrols pseudonyms with anonymous credentials, for payments and polls |
+//! | 21 | [`shielded`] | 3 | moves notes whose amounts are hidden |
 
 #![warn(missing_docs)]
 #![cfg_attr(
@@ -36,8 +40,10 @@
 mod access;
 pub mod assets;
 mod audience;
+pub mod channels;
 mod codes;
 pub mod council;
+pub mod credentials;
 pub mod duties;
 pub mod equity;
 pub mod exchange;
@@ -51,11 +57,14 @@ mod module;
 pub mod payments;
 pub mod point;
 pub mod points;
+pub mod private;
+mod proof;
 pub mod records;
 mod registry;
 pub mod reserve;
 pub mod rewards;
 pub mod settlement;
+pub mod shielded;
 mod statement;
 pub mod wmall;
 
@@ -65,9 +74,9 @@ mod tests;
 pub use access::{Sight, audience_of_supply};
 pub use audience::{Audience, Viewer};
 pub use codes::{Code, error_code};
-pub use module::QueryError;
+pub use module::{QueryError, Sections};
 pub use registry::{
-    Modules, Sections, accounts, audience_of_query, check, check_invariants, decode_act, decode_event,
+    Modules, accounts, add_proof, audience_of_query, check, check_invariants, decode_act, decode_event,
     describe, electorate_of, explain, first_use, launch, outgoing, query, schemas, topics,
 };
 pub use statement::{BadStatement, Change, Served, Statement};

@@ -11,9 +11,11 @@ use wmall_ledger::{
     AccountId, AssetId, BadGenesis, Body, Context, Fault, Genesis, Launch, ModuleParameter, Position, Reader,
     StateError, Table, Unsigned, decode, encode,
 };
+use wmall_proofs::Binding;
 
 use crate::audience::Audience;
 use crate::codes::{Code, Failure};
+use crate::proof::Claim;
 use crate::wmall::{Decree, Electorate, GOV_MODULE};
 
 /// A module that executes one family of transactions.
@@ -28,6 +30,8 @@ pub(crate) trait Module: Sync {
     const PARAMETERS: &'static [ModuleParameter] = &[];
     /// Whether the history of a topic lists the module's events. Such topics share one name space with records.
     const HAS_TOPICS: bool = false;
+    /// Whether [`Self::claim`] can return a claim.
+    const HAS_PROOFS: bool = false;
 
     /// The actions that the module accepts. New variants go at the end.
     type Act: Encode + Decode<()> + Serialize + JsonSchema;
@@ -99,6 +103,17 @@ pub(crate) trait Module: Sync {
         false
     }
 
+    /// Returns the action's zero-knowledge proof, if it has one.
+    fn proof(_: &mut Self::Act) -> Option<&mut Vec<u8>> {
+        None
+    }
+
+    /// Returns what the proof claims on this chain. The ledger verifies it before [`Self::run`], without the state, so
+    /// that function must compare the claim's inputs with the state.
+    fn claim(_: Self::Act, _chain: &[u8; 32], _: Binding) -> Option<Claim> {
+        None
+    }
+
     /// Returns who decides on this action of the council in a proposal, or `None` if it cannot be proposed.
     fn electorate(_: &Self::Act) -> Option<Electorate> {
         None
@@ -109,6 +124,9 @@ pub(crate) trait Module: Sync {
         false
     }
 }
+
+/// The modules' sections of a genesis, by module name.
+pub type Sections = std::collections::BTreeMap<String, serde_json::Map<String, Value>>;
 
 /// The query of a module that has none.
 #[derive(Deserialize, JsonSchema)]
@@ -209,6 +227,9 @@ pub(crate) trait AnyModule: Sync {
     fn needs_permit(&self, payload: &[u8]) -> bool;
     fn is_follow_up(&self, payload: &[u8]) -> bool;
     fn is_duty(&self, unsigned: &Unsigned) -> bool;
+    fn claim(&self, payload: &[u8], chain: &[u8; 32], binding: Binding) -> Option<Claim>;
+    /// Returns the action with another proof, if it has one.
+    fn with_proof(&self, payload: &[u8], proof: Vec<u8>) -> Option<Vec<u8>>;
     fn electorate(&self, payload: &[u8]) -> Option<Electorate>;
     fn act_json(&self, payload: &[u8]) -> Option<Value>;
     fn event_json(&self, data: &[u8]) -> Option<Value>;
@@ -252,6 +273,10 @@ impl<M: Module> AnyModule for M {
             return <M as Module>::serve(caller, request, context);
         }
         match decoded(request)? {
+            // No proposal carries a verified proof.
+            Decree::Enact(payload) if self.claim(&payload, &[0; 32], [0; 32]).is_some() => {
+                Err(Fault::BadProof.into())
+            }
             Decree::Enact(payload) => AnyModule::run(self, &payload, context),
             Decree::Check(electorate, payload) => {
                 let is_right = M::electorate(&act_of::<M>(&payload, context.protocol())?) == Some(electorate);
@@ -301,6 +326,16 @@ impl<M: Module> AnyModule for M {
 
     fn is_duty(&self, unsigned: &Unsigned) -> bool {
         <M as Module>::is_duty(unsigned)
+    }
+
+    fn claim(&self, payload: &[u8], chain: &[u8; 32], binding: Binding) -> Option<Claim> {
+        <M as Module>::claim(M::HAS_PROOFS.then(|| decode(payload).ok())??, chain, binding)
+    }
+
+    fn with_proof(&self, payload: &[u8], proof: Vec<u8>) -> Option<Vec<u8>> {
+        let mut act = decode(payload).ok()?;
+        *M::proof(&mut act)? = proof;
+        Some(encode(&act))
     }
 
     fn electorate(&self, payload: &[u8]) -> Option<Electorate> {

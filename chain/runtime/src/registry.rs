@@ -4,20 +4,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
 use schemars::SchemaGenerator;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 use wmall_ledger::{
     AccountId, AssetId, BadGenesis, Body, Context, Event, Fault, Genesis, Launch, LedgerEvent,
     ModuleParameter, RESTRICTED, Reader, Receipt, Runtime, State, StateError, Transaction, TransactionId,
     Unsigned, Writes,
 };
+use wmall_proofs::{Binding, ProofError};
 
 use crate::audience::Audience;
 use crate::codes::{Code, MEANINGS};
-use crate::module::{AnyModule, QueryError};
+use crate::module::{AnyModule, QueryError, Sections};
 use crate::wmall::{Electorate, NEEDS_PROPOSAL, is_handed_over};
 use crate::{
-    assets, council, duties, equity, exchange, gov, issuers, keys, mall, market, members, payments, points,
-    records, reserve, rewards, settlement,
+    assets, channels, council, credentials, duties, equity, exchange, gov, issuers, keys, mall, market,
+    members, payments, points, private, proof, records, reserve, rewards, settlement, shielded,
 };
 
 const MODULES: &[&dyn AnyModule] = &[
@@ -38,12 +39,13 @@ const MODULES: &[&dyn AnyModule] = &[
     &market::Market,
     &gov::Gov,
     &mall::Mall,
+    &channels::Channels,
+    &private::Private,
+    &credentials::Credentials,
+    &shielded::Shielded,
 ];
 /// The name of module 0 in JSON and in `chain.toml`.
 const LEDGER: &str = "ledger";
-
-/// The modules' sections of a genesis, by module name.
-pub type Sections = BTreeMap<String, Map<String, Value>>;
 
 fn find(number: u16) -> Result<&'static dyn AnyModule, Code> {
     MODULES.iter().copied().find(|module| module.declaration().number == number).ok_or(Code::UnknownModule)
@@ -97,6 +99,22 @@ impl Runtime for Modules {
         find(body.module).is_ok_and(|module| module.is_follow_up(&body.payload))
     }
 
+    fn proof_weight(&self, body: &Body) -> u32 {
+        let claim = find(body.module).ok().and_then(|module| module.claim(&body.payload, &[0; 32], [0; 32]));
+        claim.map_or(0, |claim| claim.weight())
+    }
+
+    fn verify_proofs(&self, all: &[&Unsigned]) -> Vec<bool> {
+        let claim = |unsigned: &&Unsigned| {
+            find(unsigned.body.module).ok()?.claim(
+                &unsigned.body.payload,
+                &unsigned.chain,
+                binding(unsigned)?,
+            )
+        };
+        proof::verify(all.iter().map(claim))
+    }
+
     fn parameters(&self) -> &[ModuleParameter] {
         static ALL: LazyLock<Vec<ModuleParameter>> = LazyLock::new(|| {
             let of_modules = MODULES.iter().flat_map(|module| module.declaration().parameters);
@@ -104,6 +122,34 @@ impl Runtime for Modules {
         });
         &ALL
     }
+}
+
+fn with_proof(unsigned: &Unsigned, proof: Vec<u8>) -> Option<Unsigned> {
+    let (module, payload) = (unsigned.body.module, &unsigned.body.payload);
+    let body = Body { module, payload: find(module).ok()?.with_proof(payload, proof)? };
+    Some(Unsigned { body, ..*unsigned })
+}
+
+/// Returns the id that a transaction has with an empty proof. It covers the chain id and every other field.
+fn binding(unsigned: &Unsigned) -> Option<Binding> {
+    Some(with_proof(unsigned, Vec::new())?.id().0)
+}
+
+/// Replaces the placeholder of a transaction's proof with the result of `prove`. Do this last before signing: any
+/// later change invalidates the proof. A transaction without a proof stays as it is.
+///
+/// # Errors
+///
+/// Returns the error of `prove`.
+pub fn add_proof(
+    unsigned: &mut Unsigned,
+    prove: impl FnOnce(&Binding) -> Result<Vec<u8>, ProofError>,
+) -> Result<(), ProofError> {
+    let proof = binding(unsigned).as_ref().map(prove).transpose()?;
+    if let Some(proven) = proof.and_then(|proof| with_proof(unsigned, proof)) {
+        *unsigned = proven;
+    }
+    Ok(())
 }
 
 /// Checks that a protocol version knows the action in `body`.

@@ -18,11 +18,15 @@ use crate::records::{MAX_DATA, Record};
 use crate::{Code, Modules, Sections};
 
 mod business;
+mod channels;
 mod confinement;
 mod council;
+mod credentials;
 mod golden;
 mod light;
+mod private;
 mod protocol_2;
+mod shielded;
 mod statement;
 mod vectors;
 
@@ -156,6 +160,7 @@ impl Chain {
     fn check(&self) {
         let everybody =
             (0..12).map(account).chain([pot(0, "fees"), pot(1, "scheduled"), wmall_ledger::held()]);
+        let everybody = everybody.chain([pot(18, "locked"), pot(20, "budgets"), pot(21, "pool")]);
         crate::check_invariants(&self.state).unwrap();
         let sum: u64 = everybody.map(|id| self.balance(&id)).sum();
         let supply = self.state.values().find_map(|bytes| {

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use wmall_archive::{StoredBatch, StoredBlock};
 use wmall_chain_runtime::Modules;
-use wmall_ledger::{Block, Executed, Outcome, Receipt, State, Transaction, execute, read_batch};
+use wmall_ledger::{Block, Executed, Outcome, Receipt, State, Transaction, execute_with, read_batch};
 use wmall_rbft::{Digest, Proposal, PublicKey, Sequence, SetChange, Time};
 
 use super::recent::RecentBlocks;
@@ -124,7 +124,7 @@ impl Extender {
                 transactions,
             };
             let below: &dyn State = &*state;
-            let executed = execute(&Modules, below, &block)?;
+            let executed = execute_with(&Modules, below, &block, &crate::proofs::verify_in_parallel)?;
             (block, executed)
         };
         if wanted.is_some_and(|wanted| wanted != header.hash()) {

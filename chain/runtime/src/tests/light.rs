@@ -10,12 +10,12 @@ use super::*;
 use crate::council::{Act, Ready};
 
 /// Builds the checkpoint after the last block, signed by the keys in `by` as validators 0, 1 and so on.
-fn certify(chain: &Chain, done: &Executed, by: &[u8]) -> CertifiedCheckpoint {
+pub(super) fn certify(chain: &Chain, done: &Executed, by: &[u8]) -> CertifiedCheckpoint {
     let place = (state_root(&chain.state), chain.state.len() as u64);
     endorse(chain, Checkpoint::behind(&done.header, &chain.state, place).unwrap(), by)
 }
 
-fn endorse(chain: &Chain, checkpoint: Checkpoint, by: &[u8]) -> CertifiedCheckpoint {
+pub(super) fn endorse(chain: &Chain, checkpoint: Checkpoint, by: &[u8]) -> CertifiedCheckpoint {
     let Checkpoint { epoch, sequence, .. } = checkpoint;
     let vote =
         Vote { epoch, kind: VoteKind::Checkpoint, view: View(0), sequence, digest: checkpoint.digest() };

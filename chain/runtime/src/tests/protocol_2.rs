@@ -61,7 +61,7 @@ impl Chain {
         signed(Unsigned { sender, max_fee: 50, ..self.act(0, nonce + ahead, body) }, by)
     }
 
-    fn send(&mut self, who: u8, body: Body) -> u16 {
+    pub(super) fn send(&mut self, who: u8, body: Body) -> u16 {
         self.one(self.next((account(who), 0), &[who], body)).unwrap().0
     }
 

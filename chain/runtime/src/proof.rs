@@ -1,0 +1,40 @@
+//! What the zero-knowledge proofs of actions claim, and what verifying them costs.
+
+use wmall_proofs::amount::{self, MAX_COMMITMENTS, RangeClaim};
+use wmall_proofs::credential::Showing;
+
+/// Weight of a range proof for each amount, and of showing a credential. They are part of the protocol.
+const AMOUNT_WEIGHT: u32 = 16;
+const SHOWING_WEIGHT: u32 = 256;
+
+pub(crate) enum Claim {
+    Range(RangeClaim),
+    Showing(Showing),
+}
+
+impl Claim {
+    /// See [`wmall_ledger::Runtime::proof_weight`].
+    pub(crate) fn weight(&self) -> u32 {
+        match self {
+            Self::Range(claim) => AMOUNT_WEIGHT
+                .saturating_mul(claim.commitments.len().min(MAX_COMMITMENTS).next_power_of_two() as u32),
+            Self::Showing(_) => SHOWING_WEIGHT,
+        }
+    }
+}
+
+/// Returns for each claim whether it holds. Range proofs are verified together.
+pub(crate) fn verify(claims: impl Iterator<Item = Option<Claim>>) -> Vec<bool> {
+    let mut ranges = Vec::new();
+    let single = |claim| match claim {
+        Some(Claim::Range(claim)) => {
+            ranges.push(claim);
+            None
+        }
+        Some(Claim::Showing(showing)) => Some(showing.is_valid()),
+        None => Some(false),
+    };
+    let results: Vec<Option<bool>> = claims.map(single).collect();
+    let mut of_ranges = amount::verify(&ranges).into_iter();
+    results.into_iter().map(|result| result.or_else(|| of_ranges.next()).unwrap_or(false)).collect()
+}
