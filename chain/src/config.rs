@@ -78,7 +78,7 @@ pub struct FollowersConfig {
     #[serde(deserialize_with = "deserialize_keys")]
     pub allow: Vec<Hex>,
     /// Lets any peer that has the genesis read the chain. Such a peer may relay transactions only if
-    /// `[rpc.access]` is not set.
+    /// `[rpc.access]` is not set. It has no effect in a channel.
     pub open: bool,
 }
 

@@ -17,7 +17,7 @@ use wmall_archive::{
     ArchiveName, CHUNK_SIZE, Kind, SegmentReader, SegmentStart, SegmentTable, StoredBlock, long_bucket,
     short_bucket,
 };
-use wmall_client::{Client, ClientConfig, Download, PutOptions, Source};
+use wmall_client::{Client, ClientConfig, Download, PutOptions, SealKeys, Source};
 use wmall_manifest::Manifest;
 use wmall_proto::file::ObjectEntry;
 use wmall_proto::rpc::{Ack, Condition};
@@ -27,9 +27,12 @@ use wmall_rbft::{ChainId, Epoch, Sequence};
 use super::calls::{with_progress_timeout, within};
 use super::candidates::{Candidates, PAGE, ReportedNames, StoredFile};
 use super::error::ArchiveError;
+use super::keys::Keys;
 use super::pipe::Pipe;
 use crate::fault_point::FaultPoint;
-use crate::storage::file_id::{file_id, seal};
+use crate::storage::file_id::file_id;
+use crate::storage::key_records::KeyRecords;
+use crate::storage::ledger::Ledger;
 
 /// Minimum retention period of the long-term bucket, in milliseconds.
 const MIN_BUCKET_RETENTION_MS: u64 = 365 * 86_400_000;
@@ -63,11 +66,20 @@ pub(crate) struct Buckets {
     /// Whether `check_rules` has succeeded.
     is_checked: AtomicBool,
     reported: ReportedNames,
+    key_records: Option<Arc<KeyRecords>>,
 }
 
 impl Buckets {
     /// Creates the client. Does not connect to the store yet.
-    pub(crate) async fn open(config: &ClientConfig, chain: &ChainId) -> Result<Self, ArchiveError> {
+    pub(crate) async fn open(config: &ClientConfig, ledger: &Ledger) -> Result<Self, ArchiveError> {
+        Self::open_for(config, &ledger.chain, ledger.key_records.clone()).await
+    }
+
+    pub(super) async fn open_for(
+        config: &ClientConfig,
+        chain: &ChainId,
+        key_records: Option<Arc<KeyRecords>>,
+    ) -> Result<Self, ArchiveError> {
         let (long, short) = (long_bucket(chain)?, short_bucket(chain)?);
         Ok(Self {
             store: Client::open(config).await?,
@@ -75,7 +87,22 @@ impl Buckets {
             short,
             is_checked: AtomicBool::new(false),
             reported: ReportedNames::default(),
+            key_records,
         })
+    }
+
+    fn keys(&self) -> Option<Keys<'_>> {
+        Some(Keys { store: &self.store, bucket: &self.long, records: self.key_records.as_ref()? })
+    }
+
+    /// Returns the key that encrypts a channel's files that end at `height`, or `None` for any other chain.
+    pub(super) async fn sealing_key(
+        &self,
+        ledger: &Ledger,
+        height: Sequence,
+    ) -> Result<Option<SealKeys>, ArchiveError> {
+        let Some(keys) = self.keys() else { return Ok(None) };
+        keys.sealing(ledger, height).await.map(Some)
     }
 
     /// Checks that both buckets exist and that the long-term one has enough retention. Without retention, any
@@ -176,7 +203,7 @@ impl Buckets {
         self.candidates([bucket], name.to_string(), (None, None)).next().await
     }
 
-    /// Uploads the file at `path` under its archive name.
+    /// Uploads the file at `path` under its archive name. A channel's file must already be encrypted.
     pub(crate) async fn put(&self, name: &ArchiveName, path: &Path) -> Result<StoredFile, ArchiveError> {
         self.put_in(self.bucket_of(name.kind), name, &mut File::open(path).await?).await
     }
@@ -210,7 +237,7 @@ impl Buckets {
         name: &ArchiveName,
         content: &mut R,
     ) -> Result<StoredFile, ArchiveError> {
-        let (from, mut object) = (seal(content), name.object()?);
+        let (from, mut object) = (content, name.object()?);
         let has_blocks = matches!(name.kind, Kind::Segment | Kind::Tail);
         for _ in 0..TRIES {
             let put = with_progress_timeout(async |progress| {
@@ -295,12 +322,12 @@ impl Buckets {
         chain: &ChainId,
     ) -> Result<StoredBlock, ArchiveError> {
         let missing = || ArchiveError::NotProven(format!("{name} does not contain block {height}"));
-        let source = Source::File(name.file);
-        let size = within(self.store.manifest(&source)).await?.0.size();
+        let whole = self.get(name, None, u64::MAX).await?;
+        let size = whole.size();
         let mut wanted = TABLE;
         let table = loop {
             let end = size.saturating_sub(wanted)..size;
-            let bytes = collect(self.get(name, Some(end), MAX_TABLE_BYTES).await?).await?;
+            let bytes = collect(whole.range(end)?).await?;
             match SegmentTable::read(&bytes)? {
                 Ok(table) => break table,
                 Err(more) if more > wanted && more <= MAX_TABLE_BYTES.min(size) => wanted = more,
@@ -367,7 +394,11 @@ impl Buckets {
         range: Option<Range<u64>>,
         max: u64,
     ) -> Result<Download, ArchiveError> {
-        let download = within(self.store.get(&Source::File(name.file), range)).await?;
+        // Certificates and epoch records are not encrypted, so that a validator without keys can detect a fork.
+        let download = match self.keys().filter(|_| !matches!(name.kind, Kind::Checkpoint | Kind::Epoch)) {
+            Some(keys) => within(self.store.get_sealed(name.file, range, keys.all().await?)).await?,
+            None => within(self.store.get(&Source::File(name.file), range)).await?,
+        };
         match download.length() {
             length if length > max => {
                 Err(ArchiveError::NotProven(format!("{name} is too large: {length} bytes")))

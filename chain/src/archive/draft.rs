@@ -8,6 +8,7 @@ use std::io::{BufReader, BufWriter, Read, Write};
 use std::path::{Path, PathBuf};
 
 use wmall_archive::{Open, SegmentStart, SegmentWriter, StoredBlock};
+use wmall_client::{SEGMENT, SealKeys};
 use wmall_ledger::{ArchiveRule, decode, encode};
 use wmall_proto::FileId;
 use wmall_rbft::{ChainId, Sequence, Time};
@@ -166,17 +167,27 @@ impl Draft {
     }
 
     /// Writes the draft's blocks up to `last` as a complete segment to a separate file, which the next cut
-    /// overwrites. Returns that file's path and id.
-    pub(super) fn cut(&mut self, last: Sequence) -> Result<(PathBuf, FileId), ArchiveError> {
+    /// overwrites. Encrypts it if there is a `key`. Returns that file's path and id.
+    pub(super) fn cut(
+        &mut self,
+        last: Sequence,
+        key: Option<SealKeys>,
+    ) -> Result<(PathBuf, FileId), ArchiveError> {
         let (end, table) = self.writer.finish(last).ok_or(ArchiveError::Block(last))?;
         self.file.flush()?;
         let path = self.directory.join("cut");
         let mut out = File::create(&path)?;
-        let copied = std::io::copy(&mut File::open(self.directory.join("draft"))?.take(end), &mut out)?;
-        if copied != end {
+        let mut blocks = File::open(self.directory.join("draft"))?.take(end);
+        let mut content = (&mut blocks).chain(&table[..]);
+        match key {
+            Some(key) => {
+                std::io::copy(&mut BufReader::with_capacity(SEGMENT, key.reader(content)?), &mut out)?
+            }
+            None => std::io::copy(&mut content, &mut out)?,
+        };
+        if blocks.limit() > 0 {
             return Err(ArchiveError::Io(std::io::ErrorKind::UnexpectedEof.into()));
         }
-        out.write_all(&table)?;
         let file = file_id(BufReader::new(File::open(&path)?))?;
         Ok((path, file))
     }

@@ -44,6 +44,13 @@ pub(crate) enum ArchiveError {
     /// The archive holds a certified history that does not extend the local one.
     #[error("{0}")]
     Conflict(String),
+    /// This validator lacks the channel's key of an epoch, or has none at all.
+    #[error(
+        "this validator has no key for the channel's archive{}; a validator gets the keys once the council has added it, \
+         and an earlier member has written them to the store",
+        .0.map_or_else(String::new, |epoch| format!(" in epoch {epoch}"))
+    )]
+    NoKey(Option<wmall_rbft::Epoch>),
     /// An archive name is not a valid bucket or object name in the store.
     #[error(transparent)]
     Name(#[from] NameError),
@@ -57,7 +64,7 @@ impl ArchiveError {
     pub(crate) fn is_permanent(&self) -> bool {
         match self {
             Self::NotProven(_) | Self::Segment(_) | Self::Snapshot(_) => true,
-            Self::Store(error) => error.code() == ErrorCode::NotFound,
+            Self::Store(error) => error.code() == ErrorCode::NotFound || error.is_undecryptable(),
             _ => false,
         }
     }

@@ -20,6 +20,7 @@ mod context;
 mod draft;
 pub(crate) mod error;
 mod join;
+mod keys;
 mod level;
 mod pipe;
 pub(crate) mod proofs;
@@ -28,6 +29,7 @@ mod reader;
 mod repair;
 mod scan;
 pub(crate) mod segments;
+mod snapshot_files;
 mod snapshots;
 mod status;
 mod tail;
@@ -64,6 +66,7 @@ pub(crate) use self::catalog::Catalog;
 pub(crate) use self::context::ArchiveContext;
 pub(crate) use self::level::outgrown;
 pub(crate) use self::reader::ArchiveReader;
+pub(crate) use self::snapshot_files::read_index;
 pub(crate) use self::snapshots::archive_snapshots;
 pub(crate) use self::status::ArchiveStatus;
 
@@ -161,7 +164,7 @@ pub(crate) async fn archive(context: ArchiveContext, notify: Notifier, settings:
         mut newer_certificates,
     } = settings;
     let buckets = loop {
-        match Buckets::open(&store, &context.ledger.chain).await {
+        match Buckets::open(&store, &context.ledger).await {
             Ok(buckets) => break Arc::new(buckets),
             Err(error) => context.status.record_outcome(Some(error.to_string())),
         }
@@ -270,6 +273,10 @@ impl Archiver {
             self.outdated = None;
         }
         let stable = Sequence(self.context.ledger.heights().stable);
+        // A channel's new members need the next epoch's keys even if it has no block yet.
+        if self.context.turn(stable).is_some() {
+            self.buckets.sealing_key(&self.context.ledger, stable.next()).await?;
+        }
         let (rule, interval) = (self.rule, self.context.ledger.config.checkpoint_interval);
         let extent = self
             .with_draft(move |draft, ledger| draft.extend(&ledger.blocks, stable, (&rule, interval)))
@@ -306,8 +313,9 @@ impl Archiver {
 
     /// Writes the draft's blocks up to `last` to a local segment file. Returns its archive name and its path.
     async fn cut(&mut self, kind: Kind, last: Sequence) -> Result<(ArchiveName, PathBuf), ArchiveError> {
+        let key = self.buckets.sealing_key(&self.context.ledger, last).await?;
         self.with_draft(move |draft, _| {
-            let (path, file) = draft.cut(last)?;
+            let (path, file) = draft.cut(last, key)?;
             Ok((ArchiveName { kind, last, first: draft.first(), file }, path))
         })
         .await

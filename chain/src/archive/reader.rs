@@ -17,6 +17,7 @@ use super::candidates::NameSet;
 use super::catalog::Catalog;
 use super::error::ArchiveError;
 use crate::storage::block_log::BlockLog;
+use crate::storage::key_records::KeyRecords;
 use crate::storage::ledger::Ledger;
 use crate::storage::reader::PrunedBlocks;
 
@@ -27,6 +28,7 @@ const MAX_CONCURRENT_READS: usize = 4;
 pub(crate) struct ArchiveReader {
     store: ClientConfig,
     chain: ChainId,
+    key_records: Option<Arc<KeyRecords>>,
     catalog: Arc<Catalog>,
     /// Opened on first use.
     buckets: OnceCell<Buckets>,
@@ -37,11 +39,12 @@ pub(crate) struct ArchiveReader {
 }
 
 impl ArchiveReader {
-    pub(crate) fn new(store: ClientConfig, chain: ChainId, catalog: Arc<Catalog>) -> Self {
+    pub(crate) fn new(store: ClientConfig, ledger: &Ledger, catalog: Arc<Catalog>) -> Self {
         let (buckets, invalid) = (OnceCell::new(), Mutex::default());
         Self {
             store,
-            chain,
+            chain: ledger.chain,
+            key_records: ledger.key_records.clone(),
             catalog,
             buckets,
             invalid,
@@ -61,7 +64,10 @@ impl ArchiveReader {
         path: &Path,
     ) -> Result<Option<SegmentReader<BufReader<File>>>, ArchiveError> {
         let Some(name) = self.catalog.covering(height) else { return Ok(None) };
-        let buckets = self.buckets.get_or_try_init(|| Buckets::open(&self.store, &self.chain)).await?;
+        let buckets = self
+            .buckets
+            .get_or_try_init(|| Buckets::open_for(&self.store, &self.chain, self.key_records.clone()))
+            .await?;
         let room = wmall_runtime::volume::free_bytes(path.parent().unwrap_or(path))? / 2;
         buckets.fetch(&name, path, (room, room)).await?;
         let file = File::open(path)?;
@@ -77,7 +83,10 @@ impl ArchiveReader {
         (blocks, stable): (&BlockLog, Sequence),
     ) -> Result<StoredBlock, ArchiveError> {
         let _reader = self.readers.acquire().await.map_err(|_| ArchiveError::Ended)?;
-        let buckets = self.buckets.get_or_try_init(|| Buckets::open(&self.store, &self.chain)).await?;
+        let buckets = self
+            .buckets
+            .get_or_try_init(|| Buckets::open_for(&self.store, &self.chain, self.key_records.clone()))
+            .await?;
         if let Some(name) = self.catalog.covering(height) {
             match buckets.block(&name, height, &self.chain).await {
                 Ok(block) if blocks.is_hash_of(height, &block.header.hash())? => return Ok(block),

@@ -90,10 +90,14 @@ impl Sealed<'_> {
                 Extent::Open => last,
                 Extent::Lacks(block) => return Err(ArchiveError::Block(block)),
             };
-            let (path, file) = draft.cut(last)?;
-            Ok((ArchiveName { kind: Kind::Segment, last, first: draft.first(), file }, path))
+            Ok((draft, last))
         });
-        rebuilt.await.map_err(|_| ArchiveError::Ended)?
+        let (mut draft, last) = rebuilt.await.map_err(|_| ArchiveError::Ended)??;
+        let (first, key) = (draft.first(), self.buckets.sealing_key(&self.context.ledger, last).await?);
+        let (path, file) = tokio::task::spawn_blocking(move || draft.cut(last, key))
+            .await
+            .map_err(|_| ArchiveError::Ended)??;
+        Ok((ArchiveName { kind: Kind::Segment, last, first, file }, path))
     }
 
     async fn store(&self, name: &ArchiveName, path: &Path) -> Result<(), ArchiveError> {

@@ -15,9 +15,9 @@ use super::buckets::Buckets;
 use super::context::ArchiveContext;
 use super::error::ArchiveError;
 use super::proofs::put_proof;
+use super::snapshot_files::{SnapshotFiles, put_file};
 use super::status::{ArchivePart, Gap};
 use super::{PAUSE, POLL};
-use crate::storage::file_id::file_id;
 use crate::storage::ledger::Ledger;
 use crate::storage::snapshots::{LocalSnapshot, Snapshots};
 
@@ -31,9 +31,9 @@ const CHECK: Duration = Duration::from_secs(5);
 pub(crate) async fn archive_snapshots(context: ArchiveContext, store: ClientConfig) {
     let snapshots = context.ledger.snapshots.clone();
     let (mut heights, mut done) = (context.ledger.subscribe(), Sequence(0));
-    let mut check_at = Instant::now() + CHECK;
+    let (mut check_at, mut archived) = (Instant::now() + CHECK, Vec::new());
     let buckets = loop {
-        match Buckets::open(&store, &context.ledger.chain).await {
+        match Buckets::open(&store, &context.ledger).await {
             Ok(buckets) => break buckets,
             // The archiver reports this error.
             Err(_) => tokio::time::sleep(PAUSE).await,
@@ -44,8 +44,8 @@ pub(crate) async fn archive_snapshots(context: ArchiveContext, store: ClientConf
             let sequence = newest.index.sequence;
             let task = wmall_traces::task("snapshot", None, None);
             match keep(&context, &snapshots, &buckets, &newest).instrument(task).await {
-                Ok(()) => {
-                    done = sequence;
+                Ok(names) => {
+                    (done, archived) = (sequence, names);
                     context.status.set_gap(ArchivePart::Snapshot, None);
                 }
                 Err(error) => {
@@ -62,8 +62,9 @@ pub(crate) async fn archive_snapshots(context: ArchiveContext, store: ClientConf
         if Instant::now() < check_at {
             continue;
         }
-        if let Some(newest) = snapshots.at(done).filter(|_| context.turn(done).is_some())
-            && is_missing(&context.ledger, &buckets, &newest).await.is_ok_and(|is_missing| is_missing)
+        if snapshots.at(done).is_some()
+            && context.turn(done).is_some()
+            && is_missing(&buckets, done, &archived).await.is_ok_and(|is_missing| is_missing)
         {
             let description = format!("the snapshot of block {done}");
             context.status.set_gap(ArchivePart::Snapshot, Some(Gap { first_block: None, description }));
@@ -73,23 +74,13 @@ pub(crate) async fn archive_snapshots(context: ArchiveContext, store: ClientConf
     }
 }
 
-/// Returns the names of a snapshot's files. The index comes last.
-fn names(ledger: &Ledger, snapshot: &LocalSnapshot) -> Result<Vec<ArchiveName>, ArchiveError> {
-    let index = &snapshot.index;
-    let name = |kind, file| ArchiveName { kind, last: index.sequence, first: index.sequence, file };
-    let parts = index.parts.iter().map(|part| name(Kind::Part, part.file));
-    let index_file = file_id(&index.to_bytes(&ledger.chain)[..])?;
-    Ok(parts.chain([name(Kind::History, index.history), name(Kind::Snapshot, index_file)]).collect())
-}
-
 /// Whether a file or the certificate of an archived snapshot has disappeared from the store.
 async fn is_missing(
-    ledger: &Ledger,
     buckets: &Buckets,
-    snapshot: &LocalSnapshot,
+    height: Sequence,
+    names: &[ArchiveName],
 ) -> Result<bool, ArchiveError> {
-    let height = snapshot.index.sequence;
-    let mut missing = BTreeSet::from_iter(names(ledger, snapshot)?);
+    let mut missing = BTreeSet::from_iter(names.iter().copied());
     for kind in [Kind::Part, Kind::History, Kind::Snapshot] {
         buckets.at(kind, height)?.each(|placed| _ = missing.remove(&placed.name)).await?;
     }
@@ -98,28 +89,29 @@ async fn is_missing(
 }
 
 /// Makes sure that the store has a snapshot, writing it if no other validator has done so by this validator's
-/// turn. Then removes older snapshots.
+/// turn. Then removes older snapshots. Returns the names of its files.
 async fn keep(
     context: &ArchiveContext,
     snapshots: &Snapshots,
     buckets: &Buckets,
     snapshot: &LocalSnapshot,
-) -> Result<(), ArchiveError> {
+) -> Result<Vec<ArchiveName>, ArchiveError> {
     let _frame = Frame::enter("archiving a snapshot");
-    let (sequence, bytes) = (snapshot.index.sequence, snapshot.index.to_bytes(&context.ledger.chain));
-    let all = names(&context.ledger, snapshot)?;
-    let parts = all.split_last().map_or(&[][..], |(_, parts)| parts);
-    let Some(there) = wait_for_turn(context, buckets, (sequence, &all)).await? else { return Ok(()) };
-    for part in parts.iter().skip(there) {
+    let sequence = snapshot.index.sequence;
+    let key = buckets.sealing_key(&context.ledger, sequence).await?;
+    let SnapshotFiles { names: all, index } =
+        SnapshotFiles::of(&context.ledger, snapshot, key.clone()).await?;
+    let Some(there) = wait_for_turn(context, buckets, (sequence, &all)).await? else { return Ok(all) };
+    for (part, local) in all.iter().zip(snapshot.files()).skip(there) {
         if buckets.find(part).await?.is_none() {
-            buckets.put(part, &snapshots.path(&part.file)).await?;
+            put_file(&context.ledger, buckets, (part, snapshots.path(&local)), key.clone()).await?;
         }
     }
     // Every validator writes the proofs, so a writer that omits them does no harm.
     put_proofs(&context.ledger, buckets, snapshot).await?;
     if there < all.len() {
         // Write the index last, so that a reader who finds it also finds the other files.
-        buckets.put_bytes((Kind::Snapshot, sequence), bytes, false).await?;
+        buckets.put_bytes((Kind::Snapshot, sequence), index, false).await?;
         tracing::info!(
             name: "a_snapshot_of_the_state_is_archived",
             height = %sequence,
@@ -127,11 +119,11 @@ async fn keep(
         );
     }
     // Decide what is old from the local snapshots, because names in the archive may be forged.
-    let Some(oldest) = snapshots.oldest() else { return Ok(()) };
+    let Some(oldest) = snapshots.oldest() else { return Ok(all) };
     // Keep this snapshot even if newer local ones have replaced it, since none of those is archived yet.
     let removing = buckets.remove(&[Kind::Snapshot, Kind::Part, Kind::History], oldest.min(sequence));
     // On timeout, the removal continues after the next snapshot.
-    tokio::time::timeout(SNAPSHOT_REMOVAL_TIMEOUT, removing).await.unwrap_or(Ok(()))
+    tokio::time::timeout(SNAPSHOT_REMOVAL_TIMEOUT, removing).await.unwrap_or(Ok(())).map(|()| all)
 }
 
 /// Waits until all files of a snapshot are in the store, or until this validator's turn has come.

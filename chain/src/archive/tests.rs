@@ -43,7 +43,7 @@ fn segment(chain: &Chain, parts: &Parts, last: Sequence) -> Vec<u8> {
             (&ArchiveRule::default(), parts.ledger.config.checkpoint_interval),
         )
         .unwrap();
-    std::fs::read(draft.cut(last).unwrap().0).unwrap()
+    std::fs::read(draft.cut(last, None).unwrap().0).unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

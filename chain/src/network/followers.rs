@@ -27,15 +27,20 @@ pub(crate) struct Followers {
 
 impl Followers {
     /// Creates the policy, and registers it for live updates through SIGHUP and `wmall node set`.
-    pub(crate) fn live(config: &FollowersConfig, has_rpc_tokens: bool) -> Arc<Self> {
-        let followers = Arc::new(Self { config: Mutex::new(config.clone()), has_rpc_tokens });
+    /// A channel admits only listed followers, whatever `open` says.
+    pub(crate) fn live(config: &FollowersConfig, has_rpc_tokens: bool, is_channel: bool) -> Arc<Self> {
+        let effective = move |config: &FollowersConfig| FollowersConfig {
+            open: config.open && !is_channel,
+            ..config.clone()
+        };
+        let followers = Arc::new(Self { config: Mutex::new(effective(config)), has_rpc_tokens });
         let changed = followers.clone();
         wmall_runtime::live::offer(
             "followers",
             &["allow", "open"],
             config,
             move |config: &FollowersConfig| {
-                changed.config.lock().unwrap_or_else(PoisonError::into_inner).clone_from(config);
+                *changed.config.lock().unwrap_or_else(PoisonError::into_inner) = effective(config);
                 Ok(())
             },
         );

@@ -57,10 +57,10 @@ pub(crate) async fn run_on(
         opened.map_err(|_| RunError::Ended("the task that opens the data directory"))??;
     let _ = inside.send(Arc::downgrade(&parts));
 
-    let (own, own_events) = mpsc::unbounded_channel();
-    let (to_engine, heard) = queues();
+    let ((own, own_events), (to_engine, heard)) = (mpsc::unbounded_channel(), queues());
     let (address, chain) = (config.raw.listen, parts.ledger.chain);
-    let peers = Peers::bind(address, key.clone(), parts.network(), to_engine, followers(&config, is_closed));
+    let followers = followers(&config, is_closed, &parts);
+    let peers = Peers::bind(address, key.clone(), parts.network(), to_engine, followers);
     let peers = peers.map_err(|why| RunError::Listen { address, why })?;
     let report = own.clone();
     // A send fails only if the engine has stopped.
@@ -147,10 +147,14 @@ pub(crate) async fn run_on(
 }
 
 /// Returns the follower policy. `is_closed` applies if the configuration has no `[followers]` section.
-fn followers(config: &Config, is_closed: bool) -> Arc<Followers> {
+fn followers(config: &Config, is_closed: bool, parts: &Parts) -> Arc<Followers> {
     let unset = FollowersConfig { allow: Vec::new(), open: !is_closed };
     let has_rpc_tokens = config.raw.rpc.as_ref().is_some_and(|rpc| rpc.access.is_some());
-    Followers::live(config.raw.followers.as_ref().unwrap_or(&unset), has_rpc_tokens)
+    Followers::live(
+        config.raw.followers.as_ref().unwrap_or(&unset),
+        has_rpc_tokens,
+        parts.ledger.key_records.is_some(),
+    )
 }
 
 /// Returns the reader of executed blocks and, if the chain is archived in `store`, the catalog of its segments.
@@ -162,7 +166,7 @@ fn open_reader(
     let catalog = Catalog::open(&parts.ledger.directory);
     let catalog =
         Arc::new(catalog.map_err(|e| RunError::Folders(format!("cannot open the segment catalog: {e}")))?);
-    let pruned = ArchiveReader::new(store.clone(), parts.ledger.chain, catalog.clone());
+    let pruned = ArchiveReader::new(store.clone(), &parts.ledger, catalog.clone());
     Ok((parts.reader(Some(Arc::new(pruned))), Some(catalog)))
 }
 

@@ -26,6 +26,7 @@ use crate::network::MessageRules;
 use crate::status::ConsensusStatus;
 use crate::storage::batch_log::BatchLog;
 use crate::storage::block_log::{BlockLog, log_error};
+use crate::storage::key_records::KeyRecords;
 use crate::storage::ledger::Ledger;
 use crate::storage::snapshots::{Inherited, Snapshots};
 use crate::storage::state::LedgerState;
@@ -121,7 +122,14 @@ pub(crate) fn open(
     let client = LightClient::new(genesis).map_err(wmall_ledger::BadGenesis::from);
     let client = client.map_err(wmall_chain_api::GenesisError::from)?;
     let origin = (wmall_ledger::encode(genesis), client, parameters.config());
-    let ledger = Ledger::new(directory, origin, state, blocks, snapshots);
+    let ledger = Ledger::new(
+        directory,
+        origin,
+        state,
+        blocks,
+        snapshots,
+        open_channel(config, &sections, &chain, key)?,
+    );
     let ledger = Arc::new(ledger.map_err(|e| RunError::Folders(format!("{}: {e}", directory.display())))?);
     let (consensus, clock) = (Arc::<ConsensusStatus>::default(), Arc::new(Clock::new()));
     let capacity = config.raw.pool_transactions;
@@ -144,6 +152,21 @@ pub(crate) fn open(
     let parts =
         Parts { mempool, index, batches, ledger, rules, recent, consensus, archive, sync, clock, workers };
     Ok(Opened { parts: Arc::new(parts), votes, config: parameters.config(), is_closed: born.is_closed() })
+}
+
+/// Returns the key records of a channel, or `None` for any other chain.
+fn open_channel(
+    config: &Config,
+    sections: &Sections,
+    chain: &ChainId,
+    key: &KeyFile,
+) -> Result<Option<Arc<KeyRecords>>, RunError> {
+    let directory = &config.raw.data_dir;
+    let records = wmall_chain_runtime::channels::channel_name(sections)
+        .map(|_| KeyRecords::open(directory, chain, key).map(Arc::new));
+    records.transpose().map_err(|e| {
+        RunError::Folders(format!("cannot read the channel's keys in {}: {e}", directory.display()))
+    })
 }
 
 /// Opens the vote log, and returns it and whether it is empty. A log that is damaged or was copied here is

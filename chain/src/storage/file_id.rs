@@ -1,4 +1,4 @@
-//! Computes the stored bytes and the file id of an archive file. Each validator derives both locally.
+//! Computes the file id of an archive file. Each validator derives it locally.
 
 use std::io::{Error, Read, Result};
 
@@ -7,16 +7,8 @@ use wmall_archive::CHUNK_SIZE;
 use wmall_manifest::{Chunker, Manifest};
 use wmall_proto::{ChunkId, FileId};
 
-/// Converts a file's content to the bytes that the store keeps. This is the identity function, and the place
-/// for encryption of channels. It must be deterministic, because validators recognise a file by its id
-/// (docs/adr/0036).
-pub(crate) fn seal<B>(bytes: B) -> B {
-    bytes
-}
-
-/// Computes the id that the store gives a file with this content.
-pub(crate) fn file_id(content: impl Read) -> Result<FileId> {
-    let mut from = seal(content);
+/// Computes the id that the store gives a file with these bytes.
+pub(crate) fn file_id(mut from: impl Read) -> Result<FileId> {
     let (mut chunker, mut chunks) = (Chunker::new(CHUNK_SIZE), Vec::new());
     loop {
         let room = chunker.room();

@@ -13,6 +13,7 @@ use wmall_rbft::{ChainId, Config, Digest, Sequence};
 use wmall_runtime::folder::write_durably;
 
 use super::block_log::BlockLog;
+use super::key_records::KeyRecords;
 use super::snapshots::Snapshots;
 use super::state::LedgerState;
 
@@ -42,6 +43,8 @@ pub(crate) struct Ledger {
     state: RwLock<LedgerState>,
     pub(crate) blocks: BlockLog,
     pub(crate) snapshots: Arc<Snapshots>,
+    /// Set if the chain is a channel, whose archive is encrypted.
+    pub(crate) key_records: Option<Arc<KeyRecords>>,
     heights: watch::Sender<Heights>,
     /// The height of the last snapshot that this process restored, or 0.
     restored: AtomicU64,
@@ -56,6 +59,7 @@ impl Ledger {
         state: LedgerState,
         blocks: BlockLog,
         snapshots: Arc<Snapshots>,
+        key_records: Option<Arc<KeyRecords>>,
     ) -> std::io::Result<Self> {
         let fork = match std::fs::read_to_string(directory.join(FORK_FILE)) {
             Ok(description) => OnceLock::from(description),
@@ -73,6 +77,7 @@ impl Ledger {
             state: RwLock::new(state),
             blocks,
             snapshots,
+            key_records,
             restored: AtomicU64::new(0),
             fork,
         })

@@ -4,6 +4,7 @@
 pub(crate) mod batch_log;
 pub(crate) mod block_log;
 pub(crate) mod file_id;
+pub(crate) mod key_records;
 pub(crate) mod ledger;
 pub(crate) mod reader;
 pub(crate) mod snapshots;

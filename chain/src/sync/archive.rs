@@ -7,12 +7,12 @@
 //! verification is skipped, and the next candidate is tried. The next segment is downloaded while the current
 //! one is executed.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use tokio::sync::Mutex;
-use wmall_archive::{ArchiveName, Kind, MAX_INDEX, SegmentProof, SnapshotIndex};
+use wmall_archive::{ArchiveName, Kind, SegmentProof};
 use wmall_client::ClientConfig;
 use wmall_ledger::{ArchiveRule, CertifiedCheckpoint, Header, LightClient};
 use wmall_rbft::{Certificate, Epoch, Sequence};
@@ -108,7 +108,7 @@ impl Recovery {
         if known.asked_from.is_some_and(|at| Instant::now() < at) {
             return Ok(());
         }
-        let buckets = Buckets::open(&self.store, &syncer.ledger.chain).await?;
+        let buckets = Buckets::open(&self.store, &syncer.ledger).await?;
         if let Err(error) = self.restore(&buckets, &mut known, wanted, syncer).await {
             tracing::warn!(
                 name: "no_snapshot_of_the_archive_is_of_use_all_blocks_are_executed",
@@ -127,7 +127,7 @@ impl Recovery {
     /// restored.
     pub(crate) async fn begin(&self, syncer: &Syncer) -> Result<bool, ArchiveError> {
         let mut known = self.known.lock().await;
-        let buckets = Buckets::open(&self.store, &syncer.ledger.chain).await?;
+        let buckets = Buckets::open(&self.store, &syncer.ledger).await?;
         // There is no upper bound, because the chain's height is learnt from peers only later.
         let restored = self.restore(&buckets, &mut known, Sequence(u64::MAX), syncer).await;
         buckets.close().await;
@@ -148,7 +148,7 @@ impl Recovery {
             let state = ledger.state();
             (state.head().sequence.next(), state.next_block_epoch())
         };
-        let buckets = Buckets::open(&self.store, &ledger.chain).await?;
+        let buckets = Buckets::open(&self.store, ledger).await?;
         let found = self.newest_of(epoch, next, (&buckets, &known.invalid)).await;
         buckets.close().await;
         found
@@ -260,7 +260,7 @@ impl Recovery {
         buckets: &Buckets,
         syncer: &Syncer,
     ) -> Result<LightClient, ArchiveError> {
-        let index = SnapshotIndex::read(&buckets.read(name, MAX_INDEX).await?, &syncer.ledger.chain)?;
+        let (index, stored_ids) = crate::archive::read_index(&syncer.ledger, buckets, name).await?;
         let (checkpoint, ends, client) = self.checkpoint_at(name.last, buckets).await?;
         let offered = LocalSnapshot { index, checkpoint, ends };
         // A full local disk must not mark the snapshot as invalid.
@@ -272,7 +272,7 @@ impl Recovery {
         let mut fetching = fetching.map_err(judged)?;
         while let Some(next) = fetching.next() {
             syncer.status.record_fetching(fetching.progress());
-            if let Err(error) = fetch_next(name, buckets, (&next, &mut fetching)).await {
+            if let Err(error) = fetch_next((name, &stored_ids), buckets, (&next, &mut fetching)).await {
                 syncer.ledger.snapshots.check_can_write()?;
                 // Fetch a lost file from a peer instead of abandoning the whole snapshot.
                 let other = fetch_from_any(&syncer.peers, (&next, &mut fetching)).await;
@@ -374,11 +374,12 @@ impl Recovery {
 
 /// Downloads the next file of a snapshot from the archive, and verifies it.
 async fn fetch_next(
-    name: &ArchiveName,
+    (name, stored_ids): (&ArchiveName, &BTreeMap<wmall_proto::FileId, wmall_proto::FileId>),
     buckets: &Buckets,
     (next, fetching): (&NextFile, &mut Fetching),
 ) -> Result<(), ArchiveError> {
-    let file = ArchiveName { kind: Kind::Part, file: next.file, ..*name };
+    let file =
+        ArchiveName { kind: Kind::Part, file: *stored_ids.get(&next.file).unwrap_or(&next.file), ..*name };
     buckets.fetch(&file, &next.path, (next.max, next.max)).await?;
     fetching.written().await.map_err(ArchiveError::NotProven)
 }

@@ -112,7 +112,7 @@ impl Recovery {
     /// bytes downloaded.
     #[cfg(feature = "testing")]
     pub(crate) async fn prove_all(&self, wanted: Sequence, ledger: &Ledger) -> Result<u64, ArchiveError> {
-        let (buckets, invalid) = (Buckets::open(&self.store, &ledger.chain).await?, NameSet::default());
+        let (buckets, invalid) = (Buckets::open(&self.store, ledger).await?, NameSet::default());
         let (mut next, mut bytes) = (Sequence(1), 0);
         while next <= wanted {
             let name = next_file(&buckets, &invalid, &self.rule, (next, wanted)).await?;

@@ -27,22 +27,55 @@ const POLL: Duration = Duration::from_millis(50);
 /// Initial balance of the operator account, in units of the first asset.
 const UNITS: u64 = 1_000_000_000;
 
-/// Returns the validators among `nodes`, each with its RPC address.
-fn validators(nodes: &[NodePlan]) -> impl Iterator<Item = (&NodePlan, SocketAddr)> {
-    nodes.iter().filter_map(|node| match node.kind {
-        NodeKind::Validator { rpc } => Some((node, rpc)),
-        _ => None,
-    })
+/// The main chain, or a channel with its name.
+pub(crate) struct Chain(Option<String>);
+
+impl Chain {
+    pub(crate) fn all(settings: &Settings) -> impl Iterator<Item = Self> + use<> {
+        (0..=settings.channels).map(|number| Self((number > 0).then(|| format!("channel-{number}"))))
+    }
+
+    /// Returns what its validators' names start with.
+    pub(crate) fn role(&self) -> String {
+        self.0.as_ref().map_or("validator".into(), |name| format!("{name}-validator"))
+    }
+
+    fn has(&self, node: &NodeName) -> bool {
+        self.0
+            .as_ref()
+            .map_or(!node.as_str().starts_with("channel-"), |_| node.as_str().starts_with(&self.role()))
+    }
+
+    /// Returns the path of its genesis below the devnet's root.
+    fn genesis(&self) -> String {
+        self.0.as_ref().map_or("genesis".into(), |name| format!("channels/{name}-genesis"))
+    }
+
+    pub(crate) fn client(&self, layout: &Layout) -> std::path::PathBuf {
+        self.0.as_ref().map_or(layout.client(), |name| layout.channel(name))
+    }
+
+    /// Returns its validators among `nodes`, each with its RPC address.
+    fn validators<'a>(&self, nodes: &'a [NodePlan]) -> impl Iterator<Item = (&'a NodePlan, SocketAddr)> {
+        nodes.iter().filter_map(|node| match node.kind {
+            NodeKind::Validator { rpc } if self.has(&node.name) => Some((node, rpc)),
+            _ => None,
+        })
+    }
+
+    fn config(&self, nodes: &[NodePlan], genesis: &str) -> Option<ChainConfig> {
+        let validators: Vec<_> = self.validators(nodes).map(|(_, rpc)| rpc.into()).collect();
+        (!validators.is_empty()).then(|| ChainConfig { validators, genesis: genesis.into(), access: None })
+    }
 }
 
 /// Builds the chain section of a configuration file, with `genesis` as the path from that file to the
 /// genesis. Returns `None` if there are no validators.
 pub(crate) fn chain_config(nodes: &[NodePlan], genesis: &str) -> Option<ChainConfig> {
-    let validators: Vec<_> = validators(nodes).map(|(_, rpc)| rpc.into()).collect();
-    (!validators.is_empty()).then(|| ChainConfig { validators, genesis: genesis.into(), access: None })
+    Chain(None).config(nodes, genesis)
 }
 
-/// Creates the genesis, and the key, directories and configuration of each validator. Returns the client's
+/// Creates each chain's genesis, and the key, directories and configuration of each validator. Returns the client's
 /// chain configuration, or `None` if there are no validators.
 pub(crate) fn write_chain(
     layout: &Layout,
@@ -54,8 +87,27 @@ pub(crate) fn write_chain(
     fs::create_dir_all(&accounts).map_err(at(&accounts))?;
     let key = KeyFile::generate().map_err(failed)?;
     key.save(&accounts.join("operator.key")).map_err(failed)?;
+    for chain in Chain::all(settings) {
+        write_validators(layout, (&chain, &key), nodes, (settings, metadata))?;
+        if chain.0.is_some() {
+            let client = ClientConfig::new("../identities/admin".into(), metadata.to_vec());
+            let client =
+                ClientConfig { chain: chain.config(nodes, &format!("../{}", chain.genesis())), ..client };
+            write(&chain.client(layout), client.to_text())?;
+        }
+    }
+    Ok(Some(chain_config))
+}
+
+/// Creates one chain, whose council and first asset belong to `key`.
+fn write_validators(
+    layout: &Layout,
+    (of, key): (&Chain, &KeyFile),
+    nodes: &[NodePlan],
+    (settings, metadata): (&Settings, &[MetadataAddress]),
+) -> Result<(), DevnetError> {
     let account = Hex::from(key.account());
-    let files = GenesisFiles::new(&layout.root().join("genesis"));
+    let files = GenesisFiles::new(&layout.root().join(of.genesis()));
     let points = AssetEntry {
         name: "points".into(),
         decimals: 2,
@@ -85,15 +137,18 @@ pub(crate) fn write_chain(
     if settings.equity {
         crate::equity::add_parameters(&mut sections);
     }
+    if let Some(name) = &of.0 {
+        sections = wmall_chain_runtime::channels::sections(name);
+    }
     files.create_with(&chain, &sections).map_err(failed)?;
-    for (node, rpc) in validators(nodes) {
+    for (node, rpc) in of.validators(nodes) {
         let path = layout.config(&node.name, &node.kind);
         let folder = layout.node(&node.name);
         fs::create_dir_all(&folder).map_err(at(&folder))?;
         let store = folder.join("store.toml");
         write(&store, ClientConfig::new("identity".into(), metadata.to_vec()).to_text())?;
         let config = RawConfig {
-            genesis: "../../genesis".into(),
+            genesis: format!("../../{}", of.genesis()).into(),
             archive: (segment_blocks > 0).then(|| "store.toml".into()),
             rpc: Some(RpcConfig {
                 listen: rpc,
@@ -106,19 +161,24 @@ pub(crate) fn write_chain(
         };
         write_validator(&path, &config, (&files, &node.address))?;
     }
-    Ok(Some(chain_config))
+    Ok(())
 }
 
-/// Creates the buckets of the chain's archive, and restricts the validators' write access to them.
+/// Creates the buckets of each chain's archive, and restricts the validators' write access to them.
 pub(crate) async fn make_archive(
     store: &Client,
-    layout: &Layout,
+    (layout, settings): (&Layout, &Settings),
     nodes: &[NodeEntry],
 ) -> Result<(), DevnetError> {
-    let chain = GenesisFiles::new(&layout.root().join("genesis")).load().map_err(failed)?.id();
-    let scopes = make_buckets(store, &chain).await?;
-    for node in nodes.iter().filter(|node| matches!(node.kind, NodeKind::Validator { .. })) {
-        store.set_scopes(User { name: node.name.clone(), scopes: scopes.clone() }).await?;
+    for chain in Chain::all(settings) {
+        let id = GenesisFiles::new(&layout.root().join(chain.genesis())).load().map_err(failed)?.id();
+        let scopes = make_buckets(store, &id).await?;
+        for node in nodes
+            .iter()
+            .filter(|node| matches!(node.kind, NodeKind::Validator { .. }) && chain.has(&node.name))
+        {
+            store.set_scopes(User { name: node.name.clone(), scopes: scopes.clone() }).await?;
+        }
     }
     Ok(())
 }

@@ -14,7 +14,7 @@ use wmall_proto::status::NodeState;
 use wmall_proto::{NodeName, PoolName, Scheme, ZoneName};
 use wmall_runtime::ports::Ports;
 
-use crate::chain::{make_archive, wait_until_active};
+use crate::chain::{Chain, make_archive, wait_until_active};
 use crate::error::{DevnetError, at};
 use crate::files::{rejoin_config, write_cluster};
 use crate::layout::{Layout, NodeKind, NodePlan};
@@ -386,7 +386,7 @@ impl Devnet {
         wait_for_nodes(&store, data, deadline).await.map_err(|what| self.not_ready(what))?;
         make_pools(&store, options).await?;
         if options.validators > 0 && options.settings.segment_blocks > 0 {
-            make_archive(&store, &self.layout, &self.state.nodes).await?;
+            make_archive(&store, (&self.layout, &options.settings), &self.state.nodes).await?;
         }
         for i in 0..self.state.nodes.len() {
             if matches!(self.state.nodes[i].kind, NodeKind::Gateway | NodeKind::Explorer) {
@@ -396,8 +396,11 @@ impl Devnet {
         crate::explorer::write_url(&self.layout, &self.state.nodes)?;
         crate::gateway::write_env(&store, &self.layout, &self.state.nodes).await?;
         store.close().await;
-        let active = wait_until_active(&self.layout.client(), deadline).await;
-        active.map_err(|what| self.not_ready(what))?;
+        for chain in Chain::all(&options.settings) {
+            wait_until_active(&chain.client(&self.layout), deadline)
+                .await
+                .map_err(|what| self.not_ready(what))?;
+        }
         let Settings { merchants, equity, .. } = options.settings;
         crate::merchants::set_up(&self.layout, merchants).await?;
         if equity { crate::equity::set_up(&self.layout, merchants).await } else { Ok(()) }
@@ -463,6 +466,24 @@ pub(crate) async fn make_pools(store: &Client, options: &UpOptions) -> Result<()
     Ok(())
 }
 
+/// Initializes a node's data directories, as an operator would before the first start.
+pub(crate) fn init_node(layout: &Layout, plan: &NodePlan) -> Result<(), DevnetError> {
+    let config = layout.config(&plan.name, &plan.kind);
+    let failed = |e: &dyn std::fmt::Display| DevnetError::Node(format!("{}: {e}", plan.name));
+    match plan.kind {
+        NodeKind::MetadataNode { .. } => {
+            let config = wmall_metadata_node::Config::load(&config).map_err(|e| failed(&e))?;
+            wmall_metadata_node::found(&config).map_err(|e| failed(&e))
+        }
+        NodeKind::DataNode { .. } => {
+            let config = wmall_data_node::Config::load(&config).map_err(|e| failed(&e))?;
+            wmall_data_node::init(&config, false).map(|_| ()).map_err(|e| failed(&e))
+        }
+        // A validator was already initialized when its key was generated for the genesis.
+        NodeKind::Validator { .. } | NodeKind::Gateway | NodeKind::Explorer => Ok(()),
+    }
+}
+
 /// Validates `options`, and assigns names, zones and free ports to the nodes.
 pub(crate) fn plan(options: &UpOptions) -> Result<Vec<NodePlan>, DevnetError> {
     if !matches!(options.metadata, 1 | 3 | 5) {
@@ -485,6 +506,9 @@ pub(crate) fn plan(options: &UpOptions) -> Result<Vec<NodePlan>, DevnetError> {
     }
     if options.settings.equity && (merchants == 0 || protocol < 3) {
         return Err(DevnetError::Plan("WMALL needs protocol 3 and merchants; add --merchants 2".into()));
+    }
+    if options.settings.channels > 0 && (options.validators == 0 || protocol < 3) {
+        return Err(DevnetError::Plan("channels need a chain of protocol 3; add --validators 4".into()));
     }
     if options.explorer && options.validators == 0 {
         return Err(DevnetError::Plan("the explorer needs a chain; add --validators 4".into()));
@@ -524,10 +548,16 @@ pub(crate) fn plan(options: &UpOptions) -> Result<Vec<NodePlan>, DevnetError> {
         let kind = NodeKind::DataNode { zone };
         plans.push(NodePlan { name: name("data", i)?, kind, address: address.into(), ops: Some(ops) });
     }
-    for i in 1..=options.validators {
-        let (address, ops) = (port()?, port()?);
-        let kind = NodeKind::Validator { rpc: port()? };
-        plans.push(NodePlan { name: name("validator", i)?, kind, address: address.into(), ops: Some(ops) });
+    for chain in Chain::all(&options.settings) {
+        for i in 1..=options.validators {
+            let (address, ops, kind) = (port()?, port()?, NodeKind::Validator { rpc: port()? });
+            plans.push(NodePlan {
+                name: name(&chain.role(), i)?,
+                kind,
+                address: address.into(),
+                ops: Some(ops),
+            });
+        }
     }
     for i in 1..=options.gateways {
         let (address, ops) = (port()?, port()?);
@@ -547,22 +577,4 @@ pub(crate) fn plan(options: &UpOptions) -> Result<Vec<NodePlan>, DevnetError> {
         });
     }
     Ok(plans)
-}
-
-/// Initializes a node's data directories, as an operator would before the first start.
-pub(crate) fn init_node(layout: &Layout, plan: &NodePlan) -> Result<(), DevnetError> {
-    let config = layout.config(&plan.name, &plan.kind);
-    let failed = |e: &dyn std::fmt::Display| DevnetError::Node(format!("{}: {e}", plan.name));
-    match plan.kind {
-        NodeKind::MetadataNode { .. } => {
-            let config = wmall_metadata_node::Config::load(&config).map_err(|e| failed(&e))?;
-            wmall_metadata_node::found(&config).map_err(|e| failed(&e))
-        }
-        NodeKind::DataNode { .. } => {
-            let config = wmall_data_node::Config::load(&config).map_err(|e| failed(&e))?;
-            wmall_data_node::init(&config, false).map(|_| ()).map_err(|e| failed(&e))
-        }
-        // A validator was already initialized when its key was generated for the genesis.
-        NodeKind::Validator { .. } | NodeKind::Gateway | NodeKind::Explorer => Ok(()),
-    }
 }

@@ -104,6 +104,11 @@ impl Layout {
     pub fn client(&self) -> PathBuf {
         self.root.join("client.toml")
     }
+
+    /// Returns the path of the client configuration of a channel.
+    pub fn channel(&self, name: &str) -> PathBuf {
+        self.root.join("channels").join(format!("{name}.toml"))
+    }
 }
 
 pub(crate) fn write(path: &Path, text: Result<String, ConfigError>) -> Result<(), DevnetError> {

@@ -40,6 +40,8 @@ pub struct Settings {
     pub settlement_period: Option<Duration>,
     /// Whether to create and list WMALL, with periods of seconds instead of days.
     pub equity: bool,
+    /// Number of channels beside the main chain, each with as many validators.
+    pub channels: u8,
     /// Whether dashboards download objects with the cluster's `client.toml`, which must stay on their machine.
     pub dashboard_downloads: bool,
 }
@@ -62,6 +64,7 @@ impl Default for Settings {
             merchants: 0,
             settlement_period: None,
             equity: false,
+            channels: 0,
             dashboard_downloads: false,
         }
     }

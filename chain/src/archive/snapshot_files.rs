@@ -1,0 +1,105 @@
+//! The files that stand for a snapshot in the archive.
+//!
+//! An index names its parts by the ids of their content, as peers serve them. A channel stores them encrypted, under other
+//! ids, so its archived index is followed by a table from the first kind of id to the second.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, BufReader};
+use std::path::PathBuf;
+
+use wmall_archive::{ArchiveName, Kind, MAX_INDEX, SnapshotIndex};
+use wmall_client::{SEGMENT, SealKeys};
+use wmall_ledger::{decode, encode};
+use wmall_proto::FileId;
+
+use super::buckets::Buckets;
+use super::error::ArchiveError;
+use crate::storage::file_id::file_id;
+use crate::storage::ledger::Ledger;
+use crate::storage::snapshots::LocalSnapshot;
+
+pub(super) struct SnapshotFiles {
+    /// One name for each of [`LocalSnapshot::files`], and then that of the index.
+    pub(super) names: Vec<ArchiveName>,
+    /// The index as it is stored.
+    pub(super) index: Vec<u8>,
+}
+
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> Result<T, ArchiveError> {
+    Ok(tokio::task::spawn_blocking(work).await.map_err(|_| ArchiveError::Ended)??)
+}
+
+impl SnapshotFiles {
+    /// Derives the files. With a `key`, this reads the whole snapshot.
+    pub(super) async fn of(
+        ledger: &Ledger,
+        snapshot: &LocalSnapshot,
+        key: Option<SealKeys>,
+    ) -> Result<Self, ArchiveError> {
+        let (mut files, mut index) =
+            (Vec::from_iter(snapshot.files()), snapshot.index.to_bytes(&ledger.chain));
+        if let Some(key) = key {
+            let snapshots = ledger.snapshots.clone();
+            (files, index) = blocking(move || {
+                let pair =
+                    |file: &FileId| Ok((*file, file_id(key.reader(File::open(snapshots.path(file))?)?)?));
+                let table: Vec<(FileId, FileId)> = files.iter().map(pair).collect::<io::Result<_>>()?;
+                let stored = table.iter().map(|(_, stored)| *stored).collect();
+                Ok((stored, key.seal(&encode(&(index, table))).map_err(io::Error::other)?))
+            })
+            .await?;
+        }
+        files.push(file_id(&index[..])?);
+        let kinds = snapshot.index.parts.iter().map(|_| Kind::Part).chain([Kind::History, Kind::Snapshot]);
+        let at = snapshot.index.sequence;
+        Ok(Self {
+            names: kinds
+                .zip(files)
+                .map(|(kind, file)| ArchiveName { kind, last: at, first: at, file })
+                .collect(),
+            index,
+        })
+    }
+}
+
+/// Uploads the snapshot's file at `path`, encrypted if there is a `key`.
+pub(super) async fn put_file(
+    ledger: &Ledger,
+    buckets: &Buckets,
+    (name, path): (&ArchiveName, PathBuf),
+    key: Option<SealKeys>,
+) -> Result<(), ArchiveError> {
+    let Some(key) = key else { return buckets.put(name, &path).await.map(drop) };
+    let sealed = ledger.directory.join("snapshot-part.sealed");
+    let out = sealed.clone();
+    let written = blocking(move || {
+        io::copy(
+            &mut BufReader::with_capacity(SEGMENT, key.reader(File::open(path)?)?),
+            &mut File::create(out)?,
+        )
+    });
+    let put = match written.await {
+        Ok(_) => buckets.put(name, &sealed).await.map(drop),
+        Err(error) => Err(error),
+    };
+    // The next upload overwrites a file that stays behind.
+    let _ = tokio::fs::remove_file(&sealed).await;
+    put
+}
+
+/// Reads an archived index. Also returns the stored ids of its files, where they differ.
+pub(crate) async fn read_index(
+    ledger: &Ledger,
+    buckets: &Buckets,
+    name: &ArchiveName,
+) -> Result<(SnapshotIndex, BTreeMap<FileId, FileId>), ArchiveError> {
+    let (index, table): (Vec<u8>, Vec<(FileId, FileId)>) = match ledger.key_records {
+        Some(_) => decode(&buckets.read(name, 2 * MAX_INDEX).await?)
+            .map_err(|why| ArchiveError::NotProven(why.to_string()))?,
+        None => (buckets.read(name, MAX_INDEX).await?, Vec::new()),
+    };
+    Ok((SnapshotIndex::read(&index, &ledger.chain)?, table.into_iter().collect()))
+}

@@ -1,0 +1,118 @@
+//! The key records of a channel that this validator can open, with a durable copy of each.
+//!
+//! A record is a [`Keyring`] whose version is an epoch and whose readers are that epoch's validators. It has the key of
+//! that epoch and those of all earlier ones, so a new member can read the history, and a former member nothing new.
+
+use std::collections::BTreeMap;
+use std::io::{self, Error};
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use wmall_chain_api::KeyFile;
+use wmall_client::{Keyring, ReaderId, ReaderKey, SealKeys};
+use wmall_proto::FileId;
+use wmall_rbft::{ChainId, Epoch, PublicKey};
+use wmall_runtime::folder::write_durably;
+
+use super::file_id::file_id;
+
+/// Maximum number of files that are remembered. A hostile member can write any number.
+const MAX_RECORDS: usize = 100_000;
+
+/// Keys with the epochs that they seal.
+pub(crate) type Secrets = Vec<(Epoch, [u8; 32])>;
+
+#[derive(Clone)]
+pub(crate) struct KeyRecord {
+    pub(crate) epoch: Epoch,
+    pub(crate) signer: PublicKey,
+    pub(crate) secrets: Secrets,
+}
+
+pub(crate) struct KeyRecords {
+    directory: PathBuf,
+    /// Binds a record to its chain.
+    subject: String,
+    key: KeyFile,
+    /// `None` for a file that this validator cannot open.
+    known: Mutex<BTreeMap<FileId, Option<KeyRecord>>>,
+}
+
+impl KeyRecords {
+    /// Loads the copies in a validator's data directory.
+    pub(crate) fn open(data_dir: &Path, chain: &ChainId, key: &KeyFile) -> io::Result<Self> {
+        let subject = format!("channel {}", wmall_chain_api::Hex::from(chain.0));
+        let this =
+            Self { directory: data_dir.join("keys"), subject, key: key.clone(), known: Mutex::default() };
+        std::fs::create_dir_all(&this.directory)?;
+        for entry in std::fs::read_dir(&this.directory)? {
+            let bytes = std::fs::read(entry?.path())?;
+            this.known().insert(file_id(&bytes[..])?, this.parse(&bytes));
+        }
+        Ok(this)
+    }
+
+    fn known(&self) -> MutexGuard<'_, BTreeMap<FileId, Option<KeyRecord>>> {
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn parse(&self, bytes: &[u8]) -> Option<KeyRecord> {
+        let keyring = Keyring::read(bytes, &self.subject)?;
+        let secrets = keyring.open(&ReaderKey::of_validator(&self.key))?;
+        Some(KeyRecord { epoch: Epoch(keyring.version), signer: keyring.signer, secrets })
+    }
+
+    pub(crate) fn own_key(&self) -> PublicKey {
+        self.key.public()
+    }
+
+    pub(crate) fn has_seen(&self, file: &FileId) -> bool {
+        self.known().contains_key(file)
+    }
+
+    /// Remembers a file of the store, and keeps a copy if it is a record for this validator.
+    pub(crate) fn add(&self, file: FileId, bytes: &[u8]) -> io::Result<()> {
+        let record = self.parse(bytes);
+        // The lock also keeps two tasks from writing one copy.
+        let mut known = self.known();
+        if record.is_some() {
+            write_durably(&self.directory, &file.to_string(), bytes, 0o600)?;
+        }
+        if record.is_some() || known.len() < MAX_RECORDS {
+            known.insert(file, record);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn get(&self, file: &FileId) -> Option<KeyRecord> {
+        self.known().get(file).cloned()?
+    }
+
+    /// Returns the file and the epoch of each record that has a copy.
+    pub(crate) fn copies(&self) -> Vec<(FileId, Epoch)> {
+        self.known().iter().filter_map(|(file, record)| Some((*file, record.as_ref()?.epoch))).collect()
+    }
+
+    pub(crate) fn read_copy(&self, file: &FileId) -> io::Result<Vec<u8>> {
+        std::fs::read(self.directory.join(file.to_string()))
+    }
+
+    /// Returns the keys of all records, for decrypting. Certificates, not these keys, make the content trustworthy.
+    pub(crate) fn all_keys(&self) -> SealKeys {
+        let known = self.known();
+        let secrets = known.values().flatten().flat_map(|record| &record.secrets).map(|(_, secret)| *secret);
+        SealKeys::new(std::collections::BTreeSet::from_iter(secrets))
+    }
+
+    /// Returns a new record with a random key for `epoch`, after the `earlier` keys.
+    pub(crate) fn create(
+        &self,
+        epoch: Epoch,
+        members: &[PublicKey],
+        mut earlier: Secrets,
+    ) -> io::Result<Vec<u8>> {
+        earlier.push((epoch, wmall_runtime::random::bytes()));
+        let readers = members.iter().filter_map(ReaderId::of_validator).collect();
+        Keyring::write((&self.subject, epoch.0), readers, &earlier, &self.key).map_err(Error::other)
+    }
+}
