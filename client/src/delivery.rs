@@ -3,8 +3,6 @@
 //! The ciphertext and the object's name are bound to the buyer. An order that cites another buyer's address therefore
 //! cannot make the merchant read or delete it.
 
-use rustls::crypto::aws_lc_rs::hpke::DH_KEM_X25519_HKDF_SHA256_AES_128 as SUITE;
-use rustls::crypto::hpke::{EncapsulatedSecret, Hpke, HpkePublicKey};
 use wmall_chain_api::{AddressSecret, Hex};
 use wmall_chain_runtime::mall::{Delivery, FileHash, Order, Shop};
 use wmall_ledger::AccountId;
@@ -14,11 +12,10 @@ use wmall_proto::{BucketName, ErrorCode, ObjectName, RpcError};
 use crate::error::ClientError;
 use crate::get::Source;
 use crate::put::PutOptions;
+use crate::seal::hpke;
 use crate::store::Client;
 
 const MAX_ADDRESS: usize = 1024;
-const KEY_BYTES: usize = 32;
-const TAG_BYTES: usize = 16;
 
 fn error(code: ErrorCode, reason: impl Into<String>, hint: &str) -> ClientError {
     RpcError::new(code, reason.into()).hint(hint).into()
@@ -58,20 +55,14 @@ impl SealedAddress {
             let reason = format!("a delivery address has 1 to {MAX_ADDRESS} bytes");
             return Err(error(ErrorCode::OutOfBounds, reason, "give only what the parcel's label needs"));
         }
-        let sealed = SUITE.seal(
-            &info(&buyer),
-            &[],
-            text.trim().as_bytes(),
-            &HpkePublicKey(shop.terms.address_key.into()),
-        );
-        let (key, ciphertext) = sealed.map_err(|_| {
-            error(
-                ErrorCode::BadRequest,
-                "the shop's address key is invalid",
-                "the merchant must run `wmall mall open --new-address-key`",
-            )
-        })?;
-        let bytes = [key.0, ciphertext].concat();
+        let bytes =
+            hpke::seal(shop.terms.address_key, &info(&buyer), text.trim().as_bytes()).ok_or_else(|| {
+                error(
+                    ErrorCode::BadRequest,
+                    "the shop's address key is invalid",
+                    "the merchant must run `wmall mall open --new-address-key`",
+                )
+            })?;
         let delivery = Delivery {
             bucket: shop.terms.address_bucket.clone(),
             digest: FileHash(blake3::hash(&bytes).into()),
@@ -86,15 +77,7 @@ impl SealedAddress {
 }
 
 fn open(bytes: &[u8], buyer: &AccountId, secret: &AddressSecret) -> Option<String> {
-    let (key, ciphertext) = bytes.split_at_checked(KEY_BYTES)?;
-    let text = SUITE.open(
-        &EncapsulatedSecret(key.into()),
-        &info(buyer),
-        &[],
-        ciphertext,
-        &secret.bytes().to_vec().into(),
-    );
-    Some(String::from_utf8_lossy(&text.ok()?).into())
+    Some(String::from_utf8_lossy(&hpke::open(secret.bytes(), &info(buyer), bytes)?).into())
 }
 
 impl Client {
@@ -122,13 +105,11 @@ impl Client {
     ) -> Result<Option<String>, ClientError> {
         let Some(delivery) = &order.delivery else { return Ok(None) };
         let (bucket, name) = object(&order.buyer, delivery)?;
-        let bytes = match self
-            .read(&Source::Object(bucket, name), (KEY_BYTES + MAX_ADDRESS + TAG_BYTES) as u64)
-            .await
-        {
-            Err(missing) if missing.code() == ErrorCode::NotFound => return Ok(None),
-            read => read?,
-        };
+        let bytes =
+            match self.read(&Source::Object(bucket, name), (MAX_ADDRESS + hpke::OVERHEAD) as u64).await {
+                Err(missing) if missing.code() == ErrorCode::NotFound => return Ok(None),
+                read => read?,
+            };
         if blake3::hash(&bytes) != delivery.digest.0 {
             return Err(error(
                 ErrorCode::Corrupt,

@@ -53,6 +53,7 @@ mod many;
 mod map;
 mod namespace;
 mod passes;
+mod private;
 mod put;
 mod queues;
 mod running;
@@ -67,6 +68,7 @@ pub use chain::{
     SendError, StatementProof, TransactionStatus, chain_health, finding_codes, halt_of, harm_of_deletion,
     harm_of_membership, harm_of_stop, verify_proof_file,
 };
+pub use chain::{AuditedNote, CredentialFile, OwnNote, Payment, Provable, Relayed};
 pub use config::ClientConfig;
 pub use delivery::SealedAddress;
 #[allow(deprecated)]
@@ -74,6 +76,7 @@ pub use deprecated::Store;
 pub use error::ClientError;
 
 pub use get::{Download, Source};
+pub use private::{Disclosure, MAX_PRIVATE_BYTES, PrivateError, PrivateRecords};
 pub use put::{BeforeCommit, ObjectWriter, PutOptions, PutSummary};
 pub use seal::{Keyring, Opener, ReaderId, ReaderKey, SEGMENT, SealKeys, Sealer, content_size, sealed_size};
 pub use sealed::KeyringChange;

@@ -17,7 +17,7 @@ use wmall_rbft::Digest;
 use super::ChainClient;
 use super::error::{ChainError, failed};
 use super::send::{Acknowledged, Unsent};
-use super::signing::Prepared;
+use super::signing::{Prepared, Provable};
 
 /// Initial and maximum delay between checks of whether an attempt can still execute.
 const FIRST_PAUSE: Duration = Duration::from_millis(300);
@@ -124,11 +124,26 @@ impl ChainClient {
         body: Body,
         until: Stage,
     ) -> Result<Executed, SendError> {
+        self.execute_proven(key, sponsor, &body.into(), until).await
+    }
+
+    /// Like [`Self::execute_sponsored`], for an action that needs a zero-knowledge proof.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::execute`].
+    pub async fn execute_proven(
+        &self,
+        key: &KeyFile,
+        sponsor: Option<&KeyFile>,
+        action: &Provable,
+        until: Stage,
+    ) -> Result<Executed, SendError> {
         let deadline = Instant::now() + self.timeout;
         loop {
             // The last lane is reserved for the validators' system transactions.
             let lane = random::bytes::<1>()[0] % (MAX_LANES as u8 - 1);
-            let prepared = self.prepare((key, sponsor), &body, lane).await;
+            let prepared = self.prepare((key, sponsor), action, lane).await;
             let attempt = prepared.map_err(|error| SendError { error, in_doubt: None })?;
             let unsigned = &attempt.transaction.unsigned;
             let (id, expiry) = (unsigned.id(), unsigned.valid_until_ms);

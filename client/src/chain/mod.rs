@@ -9,14 +9,17 @@
 
 mod accounts;
 mod audit;
+mod bridge;
 mod checkpoints;
 mod config;
+mod credentials;
 mod dial;
 mod epochs;
 mod error;
 mod execute;
 mod file_parts;
 mod health;
+mod hidden;
 mod ingest;
 mod lookup;
 mod mall;
@@ -51,13 +54,16 @@ use wmall_proto::Address;
 use wmall_rbft::Zip215;
 
 pub use self::audit::Audited;
+pub use self::bridge::Relayed;
 pub use self::config::{ChainAccess, ChainConfig};
+pub use self::credentials::CredentialFile;
 use self::dial::{Dialer, QUICK_CALL_TIMEOUT};
 use self::epochs::Epochs;
 pub use self::error::ChainError;
 use self::error::failed;
 pub use self::execute::{Executed, SendError};
 pub use self::health::{CHAIN_CHECKS, CHAIN_PROMISES, ChainPromise, chain_health, finding_codes, halt_of};
+pub use self::hidden::{AuditedNote, OwnNote, Payment};
 pub use self::ingest::IngestedFile;
 pub use self::lookup::TransactionStatus;
 pub use self::mall::MallError;
@@ -66,6 +72,7 @@ pub use self::proof_file::{Claim, Proven, verify_proof_file};
 pub use self::safety::{harm_of_deletion, harm_of_membership, harm_of_stop};
 pub use self::send::Acknowledged;
 pub use self::settlement::StatementProof;
+pub use self::signing::Provable;
 
 /// A light client that knows an epoch's validators, with the epoch-ending checkpoints that lead to that
 /// epoch.

@@ -11,6 +11,7 @@ use wmall_chain_runtime::exchange::{RATES, Rate};
 use wmall_chain_runtime::gov::{ELECTION, Election, PROPOSALS, Proposal};
 use wmall_chain_runtime::members::{MEMBERS, Member};
 use wmall_chain_runtime::points::{PROGRAMS, Program};
+use wmall_chain_runtime::private::{PrivateRecord, RECORDS, record_position};
 use wmall_chain_runtime::reserve::{BASKET, GATEWAYS, Gateway, Listing};
 use wmall_chain_runtime::settlement::{DEPOSITS, Deposit, STATEMENTS, Statement, statement_position};
 use wmall_ledger::{
@@ -63,6 +64,12 @@ pub enum Claim {
     Election,
     /// A proposal, with its votes.
     Proposal { id: u64 },
+    /// The commitment `id` to a private record, in the `collection` with this number.
+    PrivateRecord {
+        collection: u32,
+        #[serde(with = "wmall_ledger::json::Hexadecimal")]
+        id: [u8; 32],
+    },
 }
 
 /// Decodes a state value to JSON.
@@ -93,6 +100,9 @@ impl Claim {
             }
             Self::Gateway { member } => (GATEWAYS.key(&Position(member.into())), show::<Gateway>),
             Self::Listing { asset } => (BASKET.key(&Position(asset.0.into())), show::<Listing>),
+            Self::PrivateRecord { collection, id } => {
+                (RECORDS.key(&record_position(collection, &id)), show::<PrivateRecord>)
+            }
             Self::Grants => (GRANTS.key(&()), show::<Vec<Grant>>),
             Self::Income => (INCOME_TOTALS.key(&()), show::<Income>),
             Self::Election => (ELECTION.key(&()), show::<Election>),

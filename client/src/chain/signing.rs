@@ -4,8 +4,8 @@
 //! share an id if all of these matched, and only one would be paid. Each call therefore gets its own expiry time:
 //! its remainder modulo [`SLOTS`] comes from a counter with a random start, not from the clock.
 
-use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU16, Ordering};
+use std::sync::{Arc, LazyLock};
 
 use jsonrpsee_ws_client::WsClient;
 use wmall_base::{clock, random};
@@ -14,6 +14,7 @@ use wmall_ledger::{
     Account, AccountId, Body, CertifiedCheckpoint, MAX_VALID_MS, Signed, Transaction, Unsigned, council,
     decode, encode,
 };
+use wmall_proofs::{Binding, ProofError};
 use wmall_rbft::PublicKey;
 
 use super::ChainClient;
@@ -37,6 +38,32 @@ pub(super) async fn chain_time(client: &WsClient) -> Result<u64, ChainError> {
     Ok(block_time.clamp(now, now + MAX_VALID_MS))
 }
 
+type Prover = dyn Fn(&Binding) -> Result<Vec<u8>, ProofError> + Send + Sync;
+
+/// An action whose proof is made last, because it covers the whole transaction.
+#[derive(Clone)]
+pub struct Provable {
+    /// The action. Its proof is a placeholder of the right length.
+    pub body: Body,
+    /// An account that must sign besides the sender, such as an auditor.
+    pub cosigner: Option<AccountId>,
+    pub(super) prover: Option<Arc<Prover>>,
+}
+
+impl From<Body> for Provable {
+    fn from(body: Body) -> Self {
+        Self { body, cosigner: None, prover: None }
+    }
+}
+
+impl Provable {
+    fn prove(&self, unsigned: &mut Unsigned) -> Result<(), ChainError> {
+        let proven =
+            self.prover.as_ref().map_or(Ok(()), |prover| wmall_chain_runtime::add_proof(unsigned, &**prover));
+        proven.map_err(|why| ChainError::Refused(why.to_string()))
+    }
+}
+
 /// A newly signed transaction.
 pub(super) struct Prepared {
     pub(super) transaction: Transaction,
@@ -56,19 +83,19 @@ impl ChainClient {
     /// [`ChainError::Refused`] if the fee estimate fails, for example because the account cannot pay the fee
     /// or the key may not sign for it.
     pub async fn sign(&self, key: &KeyFile, body: Body) -> Result<Transaction, ChainError> {
-        Ok(self.prepare((key, None), &body, 0).await?.transaction)
+        Ok(self.prepare((key, None), &body.into(), 0).await?.transaction)
     }
 
     pub(super) async fn prepare(
         &self,
         (key, sponsor): (&KeyFile, Option<&KeyFile>),
-        body: &Body,
+        action: &Provable,
         lane: u8,
     ) -> Result<Prepared, ChainError> {
         let request = |client: WsClient| async move {
             let anchor = client.checkpoint(None).await.ok().and_then(|bytes| decode(&bytes.0).ok());
             let until = unique_time(chain_time(&client).await? + VALID_MS);
-            let unsigned = Unsigned::new(&self.genesis.id(), key.account(), 0, until, body.clone());
+            let unsigned = Unsigned::new(&self.genesis.id(), key.account(), 0, until, action.body.clone());
             let nonces = client.account(key.account().into(), None).await.map_err(failed)?.nonces;
             let nonce = nonces.get(usize::from(lane)).copied().unwrap_or(0);
             let sponsor = sponsor.filter(|sponsor| sponsor.public() != key.public());
@@ -82,6 +109,7 @@ impl ChainClient {
             let mut transaction = Transaction { unsigned, signatures };
             let fee = client.estimate(Bytes(encode(&transaction))).await.map_err(failed)?.fee;
             transaction.unsigned.max_fee = fee.saturating_mul(2);
+            action.prove(&mut transaction.unsigned)?;
             signers().for_each(|key| key.add_to(&mut transaction));
             Ok(Prepared { transaction, anchor })
         };
@@ -130,15 +158,32 @@ impl ChainClient {
         other: Option<AccountId>,
         body: Body,
     ) -> Result<Transaction, ChainError> {
+        self.draft_proven(sender, None, &Provable { cosigner: other, ..body.into() }).await
+    }
+
+    /// Like [`Self::draft_shared`], for an action that may need a proof. A `fee_payer` must sign too.
+    ///
+    /// # Errors
+    ///
+    /// Only the [common errors](ChainClient#errors).
+    pub async fn draft_proven(
+        &self,
+        sender: AccountId,
+        fee_payer: Option<AccountId>,
+        action: &Provable,
+    ) -> Result<Transaction, ChainError> {
         const LANE: u8 = 15;
         const NEW_KEYS: u64 = 8;
         let mut signatures = 0u8;
-        for account in [sender].into_iter().chain(other) {
+        for account in std::collections::BTreeSet::from_iter(
+            [sender].into_iter().chain(action.cosigner).chain(fee_payer),
+        ) {
             let known = self.entry(self.any().await?, &account, None).await?.0;
             signatures +=
                 known.map(|bytes| decode::<Account>(&bytes)).transpose()?.map_or(1, |known| known.keys().1);
         }
-        let (client, fees) = (self.any().await?, self.parameters().await?.fees);
+        let (client, fees) =
+            (self.any().await?, wmall_ledger::Parameters::from(&self.parameters().await?).fees);
         let nonces = client.account(sender.into(), None).await.map_err(failed)?.nonces;
         let until = unique_time(chain_time(&client).await? + MAX_VALID_MS - VALID_MS - SLOTS);
         let unsigned = Unsigned::new(
@@ -146,18 +191,21 @@ impl ChainClient {
             sender,
             nonces.get(usize::from(LANE)).copied().unwrap_or(0),
             until,
-            body,
+            action.body.clone(),
         );
+        let unsigned = Unsigned { fee_payer, ..unsigned };
         // The other signers' keys may be unknown, so the fee cannot be simulated.
-        let bytes = (encode(&unsigned).len() + size_of::<Signed>() * usize::from(signatures)) as u64;
-        let parts = [(fees.base, 1), (fees.per_byte, bytes), (fees.per_leaf, NEW_KEYS)];
-        let max_fee = parts
-            .iter()
-            .fold(0u64, |sum, (price, count)| sum.saturating_add(price.saturating_mul(2 * count)));
-        Ok(Transaction {
-            unsigned: Unsigned { signatures, lane: LANE, max_fee, ..unsigned },
-            signatures: Vec::new(),
-        })
+        let bytes = encode(&unsigned).len() + size_of::<Signed>() * usize::from(signatures);
+        let fees =
+            fees.with_proof(wmall_ledger::Runtime::proof_weight(&wmall_chain_runtime::Modules, &action.body));
+        let mut unsigned = Unsigned {
+            signatures,
+            lane: LANE,
+            max_fee: fees.fee(bytes, NEW_KEYS).saturating_mul(2),
+            ..unsigned
+        };
+        action.prove(&mut unsigned)?;
+        Ok(Transaction { unsigned, signatures: Vec::new() })
     }
 
     /// Returns the keys that may sign for an account, proven, or `None` if it has never sent a transaction.

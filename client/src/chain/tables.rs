@@ -6,8 +6,8 @@ use wmall_chain_api::{ChainApiClient, Hex, ModuleParameterView};
 use wmall_chain_runtime::issuers::AssetInfo;
 use wmall_chain_runtime::payments::{REFERENCES, Referenced};
 use wmall_ledger::{
-    ASSET_TERMS, AccountId, AssetId, HOLDS, HoldTerms, Key, Position, SYMBOLS, Table, TableKey, asset_key,
-    decode,
+    ASSET_TERMS, AccountId, AssetId, CertifiedCheckpoint, HOLDS, HoldTerms, Key, KeyProof, Position, SYMBOLS,
+    Table, TableKey, asset_key, decode,
 };
 
 use super::ChainClient;
@@ -39,18 +39,63 @@ impl ChainClient {
             Err(why) if self.has_no_checkpoint(&why).await => self.entry_at_genesis(key)?,
             found => found?,
         };
-        if value.is_none() && recheck {
-            let newest = self
-                .statuses()
-                .await
-                .into_iter()
-                .filter_map(|(_, status)| Some(status.ok()?.final_height))
-                .max();
-            if let Some(newest) = newest.filter(|newest| *newest > state.height) {
-                value = self.inquire(self.final_up_to(newest).await?, request).await?.0;
-            }
+        if value.is_none()
+            && recheck
+            && let Some(newest) = self.newest_final().await.filter(|newest| *newest > state.height)
+        {
+            value = self.inquire(self.final_up_to(newest).await?, request).await?.0;
         }
         Ok(value.map(|value| decode(&value)).transpose()?)
+    }
+
+    /// Returns the highest final block that any validator reports.
+    pub(super) async fn newest_final(&self) -> Option<u64> {
+        self.statuses().await.into_iter().filter_map(|(_, status)| Some(status.ok()?.final_height)).max()
+    }
+
+    /// Returns the proof of a state key from the validator that is furthest ahead, and the proven value.
+    pub(super) async fn newest_entry(
+        &self,
+        key: &Key,
+    ) -> Result<((CertifiedCheckpoint, KeyProof), Option<Vec<u8>>), ChainError> {
+        let request = |client: jsonrpsee_ws_client::WsClient| async move {
+            let view = client.state_proof(Hex(*key)).await.map_err(failed)?;
+            let (value, _) = self.entry_of(&client, &view, key).await?;
+            Ok(((decode(&view.checkpoint.0)?, decode(&view.proof.0)?), value))
+        };
+        self.inquire(self.final_up_to(self.newest_final().await.unwrap_or(0)).await?, request).await
+    }
+
+    /// Like [`Self::table_entry`], for an entry that changes: it is read from the validator that is furthest ahead.
+    ///
+    /// # Errors
+    ///
+    /// Only the [common errors](ChainClient#errors).
+    pub async fn latest_entry<K: TableKey, V: Encode + Decode<()>>(
+        &self,
+        table: &Table<K, V>,
+        key: &K,
+    ) -> Result<Option<V>, ChainError> {
+        match self.newest_entry(&table.key(key)).await {
+            Ok((_, value)) => Ok(value.map(|value| decode(&value)).transpose()?),
+            // The chain may have no checkpoint yet.
+            Err(_) => self.table_entry(table, key).await,
+        }
+    }
+
+    /// Returns the key to which private records and hidden amounts are encrypted for an account, proven.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::NotFound`] if the account has not registered one.
+    pub async fn reader_of(&self, account: &AccountId) -> Result<crate::ReaderId, ChainError> {
+        let key = self.table_entry(&wmall_chain_runtime::private::READERS, account).await?;
+        key.and_then(crate::ReaderId::new).ok_or_else(|| {
+            ChainError::NotFound(format!(
+                "{} has no reader key; it must run `wmall private register` first",
+                account.address()
+            ))
+        })
     }
 
     /// Returns an asset with its symbol, proven.

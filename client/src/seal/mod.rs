@@ -1,6 +1,7 @@
 //! The formats of sealed data: encrypted content, readers' keys, and keyrings. docs/formats.md specifies them.
 
 mod content;
+pub(crate) mod hpke;
 mod keyring;
 mod reader;
 

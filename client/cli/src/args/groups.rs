@@ -20,7 +20,6 @@ const GROUPS: &[Group] = &[
             "undelete",
             "share",
             "bucket",
-            "seal",
             "verify",
             "file",
             "chunk",
@@ -53,6 +52,11 @@ const GROUPS: &[Group] = &[
         title: "For holders of WMALL and members of the association",
         commands: &["equity", "market", "gov"],
         example: "wmall market buy WMALL --amount 1000 --price 0.25 --key alice.key",
+    },
+    Group {
+        title: "For privacy",
+        commands: &["seal", "channel", "bridge", "private", "credential", "hidden"],
+        example: "wmall private put invoices invoice.pdf --key shop.key",
     },
     Group {
         title: "For ops teams",

@@ -49,6 +49,11 @@ use crate::cmd::points::member::MemberCommand;
 use crate::cmd::points::program::PointsCommand;
 use crate::cmd::points::reserve::ReserveCommand;
 use crate::cmd::points::settlement::SettlementCommand;
+use crate::cmd::privacy::bridge::BridgeCommand;
+use crate::cmd::privacy::channel::ChannelCommand;
+use crate::cmd::privacy::credential::CredentialCommand;
+use crate::cmd::privacy::hidden::HiddenCommand;
+use crate::cmd::privacy::private::PrivateCommand;
 use crate::cmd::web::{ExplorerCommand, WalletCommand};
 use crate::cmd::wmall::equity::EquityCommand;
 use crate::cmd::wmall::gov::GovCommand;
@@ -314,6 +319,21 @@ pub(crate) enum Command {
     /// Bid WMALL for banners and search keywords.
     #[command(subcommand)]
     Ads(AdsCommand),
+    /// Create, join and leave chains that only their members can read.
+    #[command(subcommand)]
+    Channel(ChannelCommand),
+    /// Move an asset between two chains.
+    #[command(subcommand)]
+    Bridge(BridgeCommand),
+    /// Share encrypted records, with a commitment on the chain.
+    #[command(subcommand)]
+    Private(PrivateCommand),
+    /// Certify attributes, and pay or vote under a pseudonym.
+    #[command(subcommand)]
+    Credential(CredentialCommand),
+    /// Pay amounts that the validators cannot see.
+    #[command(subcommand)]
+    Hidden(HiddenCommand),
     /// Serve the chain's explorer, and sign in to one.
     #[command(subcommand)]
     Explorer(ExplorerCommand),

@@ -52,6 +52,11 @@ impl Context {
         Ok(self.config_file()?.with_file_name(name))
     }
 
+    /// Returns the same options with another configuration file.
+    pub(crate) fn with_config(&self, file: PathBuf) -> Self {
+        Self { config: Some(file), ..*self }
+    }
+
     /// Connects to the configured cluster.
     pub(crate) async fn connect(&self) -> Result<Client, Failure> {
         Ok(Client::connect(&self.timed_config()?).await?)

@@ -8,6 +8,42 @@ pub(crate) fn read(file: &Path) -> Result<Vec<u8>, Failure> {
     std::fs::read(file).map_err(|e| Failure::local(format!("cannot read {}", file.display()), &e))
 }
 
+/// Reads a file, or stdin for `-`, and stops as soon as it has more than `max` bytes.
+pub(crate) fn read_at_most(file: &Path, max: u64) -> Result<Vec<u8>, Failure> {
+    use std::io::Read;
+    let mut bytes = Vec::new();
+    let read = match file == Path::new("-") {
+        true => std::io::stdin().take(max + 1).read_to_end(&mut bytes),
+        false => std::fs::File::open(file).and_then(|file| file.take(max + 1).read_to_end(&mut bytes)),
+    };
+    if read.map_err(|e| Failure::local(format!("cannot read {}", file.display()), &e))? as u64 > max {
+        let why = format!("{} has more than {}", file.display(), crate::output::bytes(max));
+        return Err(Failure::check("out_of_bounds", why).hint("docs/limits.md lists the limits"));
+    }
+    Ok(bytes)
+}
+
+/// Writes secret bytes to stdout for `-`, or replaces a file with one that only its owner can read. Does not replace a key.
+pub(crate) fn write_secret(file: &Path, bytes: &[u8]) -> Result<(), Failure> {
+    use std::io::Write;
+    use std::os::unix::fs::PermissionsExt;
+    if file == Path::new("-") {
+        let mut out = std::io::stdout();
+        return out.write_all(bytes).and_then(|()| out.flush()).map_err(|e| Failure::stdout(&e));
+    }
+    if file.is_file() && wmall_chain_api::KeyFile::load(file).is_ok() {
+        return Err(Failure::usage(format!("{} is a key, so it was not overwritten", file.display()))
+            .hint("choose another file"));
+    }
+    let written = wmall_runtime::OutFile::create(file).and_then(|mut out| {
+        if out.file().metadata()?.is_file() {
+            out.file().set_permissions(std::fs::Permissions::from_mode(0o600))?;
+        }
+        out.file().write_all(bytes).and_then(|()| out.publish())
+    });
+    written.map_err(|e| Failure::local(format!("cannot write {}", file.display()), &e))
+}
+
 pub(crate) fn create_directory(folder: &Path) -> Result<(), Failure> {
     let made = std::fs::create_dir_all(folder);
     made.map_err(|e| Failure::local(format!("cannot create {}", folder.display()), &e))

@@ -12,6 +12,7 @@ pub(crate) mod nodes;
 pub(crate) mod objects;
 pub(crate) mod parse;
 pub(crate) mod points;
+pub(crate) mod privacy;
 mod render;
 mod schemas;
 pub(crate) mod web;
@@ -104,6 +105,11 @@ async fn dispatch(context: &Context, command: Command) -> Result<(), Failure> {
         Command::Mall(command) => mall::shop::run(context, command).await,
         Command::Order(command) => mall::order::run(context, &context.chain()?, command).await,
         Command::Ads(command) => mall::ads::run(context, &context.chain()?, command).await,
+        Command::Channel(command) => privacy::channel::run(context, command).await,
+        Command::Bridge(command) => privacy::bridge::run(context, &context.chain()?, command).await,
+        Command::Private(command) => privacy::private::run(context, command).await,
+        Command::Credential(command) => privacy::credential::run(context, &context.chain()?, command).await,
+        Command::Hidden(command) => privacy::hidden::run(context, &context.chain()?, command).await,
         Command::Explorer(command) => web::explorer(context, command).await,
         Command::Wallet(command) => web::wallet(context, command).await,
         Command::Validator(command) => validator::validator(context, command).await,

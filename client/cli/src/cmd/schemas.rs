@@ -64,6 +64,7 @@ fn document() -> Value {
     of_chain(&mut all);
     of_points(&mut all);
     of_wmall(&mut all);
+    of_privacy(&mut all);
     json!({
         "$schema": "https://json-schema.org/draft/2020-12/schema",
         "title": "Output of wmall commands with -o json, version 1",
@@ -252,6 +253,38 @@ fn of_points(all: &mut Outputs) {
     all.add::<exchange::Quote>(&["exchange quote"]);
     all.add::<Vec<statement::Shown>>(&["settlement ls", "settlement disputes"]);
     all.add::<statement::Shown>(&["settlement show", "settlement verify"]);
+}
+
+fn of_privacy(all: &mut Outputs) {
+    use super::privacy::{bridge, channel, credential, hidden, private};
+    let sent = [
+        "bridge send",
+        "private register",
+        "credential issuer",
+        "credential apply",
+        "credential certify",
+        "credential open",
+        "credential enrol",
+        "credential pay",
+        "credential vote",
+        "hidden enable",
+        "hidden shield",
+        "hidden transfer",
+        "hidden unshield",
+    ];
+    all.add::<receipt::Done>(&sent);
+    all.add::<transaction::Ordered>(&sent);
+    all.add::<super::chain::draft::Draft>(&sent);
+    all.add::<council::Decision>(&["channel leave", "bridge connect", "hidden enable"]);
+    all.add::<Vec<channel::Channel>>(&["channel ls"]);
+    all.add::<bridge::Bridges>(&["bridge ls"]);
+    all.add::<bridge::Relay>(&["bridge relay"]);
+    all.add::<private::Stored>(&["private put"]);
+    all.add::<Vec<wmall_chain_runtime::private::PrivateRecord>>(&["private ls"]);
+    all.add::<wmall_chain_runtime::private::PrivateRecord>(&["private verify"]);
+    all.add::<credential::ShownPurpose>(&["credential show"]);
+    all.add::<hidden::Balance>(&["hidden balance"]);
+    all.add::<hidden::Audit>(&["hidden audit"]);
 }
 
 fn of_wmall(all: &mut Outputs) {

@@ -211,7 +211,7 @@ pub(crate) async fn run(context: &Context, command: ChainCommand) -> Result<(), 
     match command {
         ChainCommand::Key(command) => return key::key(context, command),
         ChainCommand::Token(args) => return token::create(context, args),
-        ChainCommand::Init(args) => return init::init(context, args).await,
+        ChainCommand::Init(args) => return init::init(context, args, None).await,
         ChainCommand::Genesis(command) => return genesis(context, command),
         ChainCommand::Verify(args) => return verify::run(context, args),
         _ => {}

@@ -8,7 +8,7 @@ use serde::Serialize;
 use serde_json::Value;
 use wmall_chain_api::{Hex, KeyFile};
 use wmall_chain_runtime::{decode_act, market, wmall};
-use wmall_client::ChainClient;
+use wmall_client::{ChainClient, Provable};
 use wmall_ledger::Unsigned;
 use wmall_ledger::json::Decimal;
 use wmall_ledger::{AccountId, Body, Transaction, decode, encode, show_key};
@@ -130,20 +130,21 @@ async fn sign(chain: &ChainClient, draft: &mut Transaction, key: &KeyFile) -> Re
     Err(Failure::usage(format!(
         "key {} does not sign for any account in this draft",
         show_key(&key.public())
-    )))
+    ))
+    .hint("an asset's auditor signs with `wmall hidden audit`"))
 }
 
 /// Writes a draft of the key's own account, or of `account`, with the key's signature.
 pub(super) async fn create(
     context: &Context,
     chain: &ChainClient,
-    (key, account): (&KeyFile, Option<AccountId>),
-    body: Body,
+    (key, account, fee_payer): (&KeyFile, Option<AccountId>, Option<AccountId>),
+    mut action: Provable,
     file: &Path,
 ) -> Result<(), Failure> {
     check_replaceable::<Transaction>(file)?;
-    let other = other_party(&body);
-    let mut draft = chain.draft_shared(account.unwrap_or(key.account()), other, body).await?;
+    action.cosigner = action.cosigner.or(other_party(&action.body));
+    let mut draft = chain.draft_proven(account.unwrap_or(key.account()), fee_payer, &action).await?;
     sign(chain, &mut draft, key).await?;
     replace(file, &encode(&draft))?;
     show(context, chain, &draft).await

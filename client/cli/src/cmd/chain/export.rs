@@ -64,7 +64,7 @@ pub(crate) async fn export(chain: &ChainClient, height: u64, dir: &Path) -> Resu
 }
 
 /// Loads the genesis in `directory`, or else that of the client's configuration.
-pub(super) fn load_genesis(
+pub(crate) fn load_genesis(
     context: &Context,
     directory: Option<&Path>,
 ) -> Result<wmall_ledger::Genesis, Failure> {

@@ -46,6 +46,9 @@ pub(crate) enum GenesisCommand {
         /// chain.toml.
         #[arg(long)]
         archive: bool,
+        /// Make the chain a channel with this name, whose archive is sealed.
+        #[arg(long, value_name = "NAME", conflicts_with = "successor_of")]
+        channel: Option<wmall_proto::NodeName>,
     },
     /// Add a validator to the genesis, signed with the validator's key.
     Add {
@@ -88,7 +91,16 @@ pub(crate) struct VerifiedGenesis {
 pub(crate) fn genesis(context: &Context, command: GenesisCommand) -> Result<(), Failure> {
     let failed = |e: &dyn std::error::Error| Failure::local("cannot use the genesis", e);
     match command {
-        GenesisCommand::New { dir, council, threshold, assets, successor_of, snapshots, archive } => {
+        GenesisCommand::New {
+            dir,
+            council,
+            threshold,
+            assets,
+            successor_of,
+            snapshots,
+            archive,
+            channel,
+        } => {
             let succeed = |(old, snapshots): (PathBuf, PathBuf)| {
                 let old = GenesisFiles::new(&old).load().map_err(|e| failed(&e))?;
                 let Predecessor { chain, checkpoint } =
@@ -109,7 +121,11 @@ pub(crate) fn genesis(context: &Context, command: GenesisCommand) -> Result<(), 
                 ..ChainFile::new(wmall_runtime::clock::now_ms(), council, archive)
             };
             // A successor keeps the module parameters of its predecessor.
-            let sections = if predecessor.is_some() { Sections::new() } else { restricted() };
+            let sections = if predecessor.is_some() {
+                Sections::new()
+            } else {
+                sections(channel.as_ref().map(wmall_proto::NodeName::as_str))
+            };
             GenesisFiles::new(&dir).create_with(&chain, &sections).map_err(|e| failed(&e))?;
             line(&format!(
                 "{}/chain.toml: created; each member now adds its validator with `chain genesis add`",
@@ -147,8 +163,10 @@ pub(crate) fn genesis(context: &Context, command: GenesisCommand) -> Result<(), 
 }
 
 /// Returns the sections of a new chain, on which a key without funds or a permit cannot grow the state.
-pub(super) fn restricted() -> Sections {
-    Sections::from([("ledger".into(), [("restricted".into(), 1.into())].into_iter().collect())])
+pub(super) fn sections(channel: Option<&str>) -> Sections {
+    let mut sections = channel.map(wmall_chain_runtime::channels::sections).unwrap_or_default();
+    sections.insert("ledger".into(), [("restricted".into(), 1.into())].into_iter().collect());
+    sections
 }
 
 fn asset(text: &str) -> Result<AssetEntry, Failure> {

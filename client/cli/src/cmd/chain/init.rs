@@ -13,6 +13,7 @@ use std::time::Duration;
 use clap::Args;
 use wmall_chain::{RawConfig, RpcConfig};
 use wmall_chain_api::{ArchiveEntry, ArchiveRuleEntry, ChainFile, CouncilEntry, GenesisFiles, Hex, KeyFile};
+use wmall_chain_runtime::channels::channel_name;
 use wmall_client::{ChainConfig, Client, ClientConfig};
 use wmall_devnet::{make_buckets, write_validator};
 use wmall_proto::identity::Scope;
@@ -52,7 +53,11 @@ fn failed(error: impl Error + 'static) -> Failure {
     Failure::local("cannot create the chain", &error)
 }
 
-pub(crate) async fn init(context: &Context, args: ChainInitArgs) -> Result<(), Failure> {
+pub(crate) async fn init(
+    context: &Context,
+    args: ChainInitArgs,
+    channel: Option<&str>,
+) -> Result<(), Failure> {
     let ChainInitArgs { dir, validators, council } = args;
     if validators.len() < MIN_VALIDATORS {
         return Err(Failure::usage(format!(
@@ -60,6 +65,7 @@ pub(crate) async fn init(context: &Context, args: ChainInitArgs) -> Result<(), F
             validators.len()
         )));
     }
+    validators.iter().try_for_each(|validator| store_name(channel, &validator.name).map(drop))?;
     let names: BTreeSet<_> = validators.iter().map(|v| &v.name).collect();
     let addresses: BTreeSet<_> = validators.iter().map(|v| &v.address).collect();
     if names.len().min(addresses.len()) < validators.len() {
@@ -69,7 +75,7 @@ pub(crate) async fn init(context: &Context, args: ChainInitArgs) -> Result<(), F
     let store = context.connect().await?;
     let files = GenesisFiles::new(&dir.join("genesis"));
     if !files.exists() {
-        found(&dir, &validators, council)?;
+        found(&dir, &validators, council, channel)?;
     }
     let genesis = files.load().map_err(failed)?;
     let is_named = |v: &MetadataAddress| {
@@ -77,6 +83,13 @@ pub(crate) async fn init(context: &Context, args: ChainInitArgs) -> Result<(), F
         validator_dir(&dir, &v.name).exists()
             && genesis.validators.iter().any(|known| known.address == address)
     };
+    if channel_name(&files.sections().map_err(failed)?) != channel {
+        return Err(Failure::usage(format!(
+            "{} already contains the genesis of another chain",
+            dir.display()
+        ))
+        .hint("use another directory"));
+    }
     if genesis.validators.len() != validators.len() || !validators.iter().all(is_named) {
         let reason =
             format!("{} already contains the genesis of a chain with different validators", dir.display());
@@ -85,17 +98,9 @@ pub(crate) async fn init(context: &Context, args: ChainInitArgs) -> Result<(), F
         );
     }
     let scopes = make_buckets(&store, &genesis.id()).await?;
-    for MetadataAddress { name, address } in validators {
-        let folder = validator_dir(&dir, &name);
-        let copy = folder.join("genesis");
-        if !GenesisFiles::new(&copy).exists() {
-            files.copy_to(&copy).map_err(failed)?;
-        }
-        enrol(&store, &folder, (&name, &scopes)).await?;
-        let validators = vec![rpc_address(&address).into()];
-        let chain = Some(ChainConfig { validators, genesis: "genesis".into(), access: None });
-        let config = ClientConfig { chain, ..ClientConfig::new("identity".into(), config.metadata.clone()) };
-        join::write_config(&folder.join("client.toml"), config.to_text())?;
+    for validator in &validators {
+        let folder = validator_dir(&dir, &validator.name);
+        equip((&store, &config), (&folder, validator), (&files, channel), &scopes).await?;
     }
     store.close().await;
     let folder = dir.display();
@@ -110,7 +115,7 @@ pub(crate) async fn init(context: &Context, args: ChainInitArgs) -> Result<(), F
 }
 
 /// Returns the loopback address on which a validator serves RPC to local clients.
-fn rpc_address(address: &Address) -> SocketAddr {
+pub(crate) fn rpc_address(address: &Address) -> SocketAddr {
     (Ipv4Addr::LOCALHOST, second_port(address.port())).into()
 }
 
@@ -119,7 +124,12 @@ fn validator_dir(dir: &Path, validator: &NodeName) -> PathBuf {
 }
 
 /// Creates the keys, then the validators' directories, and finally the genesis.
-fn found(dir: &Path, validators: &[MetadataAddress], council: Vec<Hex>) -> Result<(), Failure> {
+fn found(
+    dir: &Path,
+    validators: &[MetadataAddress],
+    council: Vec<Hex>,
+    channel: Option<&str>,
+) -> Result<(), Failure> {
     if let Some(there) = validators.iter().map(|v| validator_dir(dir, &v.name)).find(|folder| folder.exists())
     {
         return Err(Failure::usage(format!("{} already exists", there.display())).hint(
@@ -135,7 +145,7 @@ fn found(dir: &Path, validators: &[MetadataAddress], council: Vec<Hex>) -> Resul
     let archive = ArchiveEntry::Store(ArchiveRuleEntry::default());
     let council = CouncilEntry::by_majority(council_keys(dir, council)?);
     let chain = ChainFile::new(wmall_runtime::clock::now_ms(), council, archive);
-    files.create_with(&chain, &super::genesis::restricted()).map_err(failed)?;
+    files.create_with(&chain, &super::genesis::sections(channel)).map_err(failed)?;
     validators.iter().try_for_each(|validator| write(dir, &files, validator))?;
     files.load().map_err(failed)?;
     std::fs::rename(staged, whole).map_err(failed)
@@ -158,20 +168,55 @@ fn council_keys(dir: &Path, named: Vec<Hex>) -> Result<Vec<Hex>, Failure> {
 }
 
 fn write(dir: &Path, genesis: &GenesisFiles, validator: &MetadataAddress) -> Result<(), Failure> {
-    let MetadataAddress { name, address } = validator;
-    let folder = validator_dir(dir, name);
+    let folder = validator_dir(dir, &validator.name);
     create_directory(&folder)?;
-    let config = RawConfig {
-        archive: Some("client.toml".into()),
-        rpc: Some(RpcConfig {
-            listen: rpc_address(address),
-            access: None,
-            index_blocks: 0,
-            allowed_origins: Vec::new(),
-        }),
-        ..RawConfig::new(name.clone(), address.to_bind())
+    Ok(write_validator(
+        &folder.join("validator.toml"),
+        &validator_config(validator),
+        (genesis, &validator.address),
+    )?)
+}
+
+pub(crate) fn validator_config(MetadataAddress { name, address }: &MetadataAddress) -> RawConfig {
+    let rpc = RpcConfig {
+        listen: rpc_address(address),
+        access: None,
+        index_blocks: 0,
+        allowed_origins: Vec::new(),
     };
-    Ok(write_validator(&folder.join("validator.toml"), &config, (genesis, address))?)
+    RawConfig {
+        archive: Some("client.toml".into()),
+        rpc: Some(rpc),
+        ..RawConfig::new(name.clone(), address.to_bind())
+    }
+}
+
+/// Gives a validator's directory the genesis, a `client.toml`, and an identity in the store.
+pub(crate) async fn equip(
+    (store, own): (&Client, &ClientConfig),
+    (folder, MetadataAddress { name, address }): (&Path, &MetadataAddress),
+    (genesis, channel): (&GenesisFiles, Option<&str>),
+    scopes: &[Scope],
+) -> Result<(), Failure> {
+    let copy = folder.join("genesis");
+    if !GenesisFiles::new(&copy).exists() {
+        genesis.copy_to(&copy).map_err(failed)?;
+    }
+    let chain = Some(ChainConfig {
+        validators: vec![rpc_address(address).into()],
+        genesis: "genesis".into(),
+        access: None,
+    });
+    let config = ClientConfig { chain, ..ClientConfig::new("identity".into(), own.metadata.clone()) };
+    join::write_config(&folder.join("client.toml"), config.to_text())?;
+    enrol(store, folder, (&store_name(channel, name)?, scopes)).await
+}
+
+/// Returns a validator's name in the store. A member's validators of two chains must not share their scopes.
+pub(crate) fn store_name(channel: Option<&str>, name: &NodeName) -> Result<NodeName, Failure> {
+    channel.map_or(Ok(name.clone()), |channel| {
+        NodeName::new(format!("{channel}-{name}")).map_err(Failure::usage)
+    })
 }
 
 /// Registers a validator as a user of the store with the given scopes, unless it already has an identity.

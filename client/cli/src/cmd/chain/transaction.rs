@@ -9,7 +9,7 @@ use serde::Serialize;
 use wmall_chain_api::{Hex, KeyFile, SimulationView, Stage, TransactionState};
 use wmall_chain_runtime::payments::Referenced;
 use wmall_chain_runtime::records::Record;
-use wmall_client::{Acknowledged, ChainClient, ChainError};
+use wmall_client::{Acknowledged, ChainClient, ChainError, Provable};
 use wmall_ledger::{AccountId, Body, Transaction, Unsigned};
 use wmall_rbft::PublicKey;
 
@@ -61,11 +61,20 @@ pub(crate) struct ExecuteArgs {
     /// Write the signed transaction to this file instead of sending it, for `chain draft sign` and `chain submit`.
     #[arg(long, value_name = "FILE", conflicts_with = "sponsor")]
     draft: Option<PathBuf>,
+    /// Account that pays the fee, and signs the draft later: its address. Needs --draft.
+    #[arg(long, value_name = "ACCOUNT", requires = "draft")]
+    fee_payer: Option<AccountId>,
     #[command(flatten)]
     send: SendArgs,
 }
 
 impl ExecuteArgs {
+    /// Returns the accounts that the transaction shows as its sender and its fee payer.
+    pub(crate) fn payers(&self) -> Result<Vec<AccountId>, Failure> {
+        let keys = [&self.sign.key].into_iter().chain(&self.sponsor).map(|file| Ok(load(file)?.account()));
+        keys.chain(self.as_account.into_iter().chain(self.fee_payer).map(Ok)).collect()
+    }
+
     /// Whether the transaction goes to a file.
     pub(crate) fn is_draft(&self) -> bool {
         self.draft.is_some()
@@ -152,13 +161,40 @@ pub(crate) async fn execute(
     body: Body,
     args: &ExecuteArgs,
 ) -> Result<(), Failure> {
-    let (key, sponsor, unsigned) = args.prepare(chain, body.clone())?;
+    execute_proven(context, chain, body.into(), args).await
+}
+
+/// Like [`execute`], for an action that may need a proof.
+pub(crate) async fn execute_proven(
+    context: &Context,
+    chain: &ChainClient,
+    action: Provable,
+    args: &ExecuteArgs,
+) -> Result<(), Failure> {
+    let (key, sponsor, unsigned) = args.prepare(chain, action.body.clone())?;
     if let Some(file) = &args.draft {
-        return draft::create(context, chain, (&key, args.as_account), body, file).await;
+        return draft::create(context, chain, (&key, args.as_account, args.fee_payer), action, file).await;
     }
-    check(chain, body.clone(), args).await?;
-    let executed = chain.execute_sponsored(&key, sponsor.as_ref(), body, stage(&args.send)).await?;
+    check(chain, action.body.clone(), args).await?;
+    let executed = chain.execute_proven(&key, sponsor.as_ref(), &action, stage(&args.send)).await?;
     acknowledged(context, chain, (executed.id, &unsigned), &executed.acknowledged, &args.send).await
+}
+
+/// Simulates an action of the key's own account.
+pub(crate) async fn rehearse(chain: &ChainClient, key: &KeyFile, body: Body) -> Result<(), Failure> {
+    simulate(chain, &Unsigned::new(&chain.genesis().id(), key.account(), 0, 0, body), &[key.public()]).await
+}
+
+/// Executes one step of a command, and fails unless it has succeeded finally. Prints nothing.
+pub(crate) async fn step(chain: &ChainClient, key: &KeyFile, body: Body) -> Result<(), Failure> {
+    rehearse(chain, key, body.clone()).await?;
+    match chain.execute(key, body, Stage::Final).await?.acknowledged {
+        Acknowledged::Final(proof) if proof.receipt.code != 0 => {
+            let code = proof.receipt.code;
+            Err(Failure::check(wmall_chain_runtime::error_code(code), wmall_chain_runtime::explain(code)))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Sends a transaction that is already signed.

@@ -40,7 +40,7 @@ pub(crate) enum AdsCommand {
         #[arg(long, value_parser = parse_wmall)]
         amount: u64,
         #[command(flatten)]
-        acting: Acting,
+        acting: Box<Acting>,
     },
     /// Show the running and the open auction of a keyword or the banners, as one validator reports them.
     Show(TargetArgs),

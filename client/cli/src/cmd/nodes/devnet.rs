@@ -56,6 +56,9 @@ pub(crate) enum DevnetCommand {
         /// Create and list WMALL, give each merchant a million, and shorten auctions, votes and periods to seconds.
         #[arg(long)]
         equity: bool,
+        /// Number of channels beside the main chain, each with its own validators and a sealed archive.
+        #[arg(long, default_value_t = 0, value_name = "N", conflicts_with = "in_process", value_parser = clap::value_parser!(u8).range(..=4))]
+        channels: u8,
         /// Number of zones to spread the data nodes over. [default: one zone per node]
         #[arg(long)]
         zones: Option<u32>,
@@ -159,6 +162,7 @@ pub(crate) async fn run(context: &Context, command: DevnetCommand) -> Result<(),
             merchants,
             settlement_period,
             equity,
+            channels,
             zones,
             disk_bytes,
             condemned_grace,
@@ -195,6 +199,7 @@ pub(crate) async fn run(context: &Context, command: DevnetCommand) -> Result<(),
                     merchants,
                     settlement_period,
                     equity,
+                    channels,
                     dashboard_downloads: true,
                     ..Settings::default()
                 },

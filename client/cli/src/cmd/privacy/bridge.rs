@@ -1,0 +1,235 @@
+//! `wmall bridge`: connects two chains, sends an asset between them, and relays the transfers.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Subcommand;
+use schemars::JsonSchema;
+use serde::Serialize;
+use wmall_chain_api::{Hex, KeyFile};
+use wmall_chain_runtime::channels::{Act, Peer, Side, Transfer};
+use wmall_client::{ChainClient, Relayed};
+
+use crate::cmd::chain::account::{Recipient, SignArgs, load};
+use crate::cmd::chain::amount::{AmountArgs, AssetOf, Labels};
+use crate::cmd::chain::council::propose;
+use crate::cmd::chain::transaction::{ExecuteArgs, execute};
+use crate::cmd::context::Context;
+use crate::cmd::parse::parse_duration;
+use crate::exit::Failure;
+use crate::output::{table, time};
+
+/// Pause between two passes of `relay --watch`, and after a pass with a failure, whose retries cost fees.
+const POLL: Duration = Duration::from_secs(1);
+const RETRY: Duration = Duration::from_secs(30);
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct PeerArgs {
+    /// Client configuration of the other chain, such as channels/NAME.toml.
+    #[arg(long, value_name = "FILE")]
+    peer: PathBuf,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum BridgeCommand {
+    /// Draft the council's decision to connect this chain to another. Both councils must do so.
+    #[command(group = clap::ArgGroup::new("side").required(true))]
+    Connect {
+        #[command(flatten)]
+        peer: PeerArgs,
+        /// On the asset's own chain: the asset to lock.
+        #[arg(long, group = "side", value_name = "ASSET")]
+        lock: Option<AssetOf>,
+        /// On the other chain: the peer's asset for which to issue vouchers.
+        #[arg(long, group = "side", value_name = "ASSET")]
+        vouchers: Option<AssetOf>,
+        /// Symbol of the vouchers. [default: that of the peer's asset]
+        #[arg(long, requires = "vouchers")]
+        symbol: Option<String>,
+        /// File to write the draft to.
+        #[arg(long, value_name = "FILE")]
+        out: PathBuf,
+    },
+    /// Lock an amount, or burn vouchers, for an account on the other chain.
+    Send {
+        #[command(flatten)]
+        peer: PeerArgs,
+        /// Address or id of the recipient.
+        to: Recipient,
+        #[command(flatten)]
+        amount: AmountArgs,
+        /// Time within which a relay must deliver the transfer. After that, a relay refunds it.
+        #[arg(long, value_name = "TIME", value_parser = parse_duration, default_value = "1h")]
+        ttl: Duration,
+        /// Your own id for the transfer. Sending it again has no effect.
+        #[arg(long, value_name = "TEXT")]
+        reference: Option<String>,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
+    /// Deliver or refund the open transfers in both directions. Anyone can run this.
+    Relay {
+        #[command(flatten)]
+        peer: PeerArgs,
+        /// Keep running, and relay new transfers as they appear.
+        #[arg(long)]
+        watch: bool,
+        #[command(flatten)]
+        sign: SignArgs,
+    },
+    /// List the connected chains, and this chain's open transfers.
+    Ls,
+}
+
+/// This chain's connections.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct Bridges {
+    peers: Vec<Peer>,
+    open: Vec<Transfer>,
+}
+
+/// The result of one pass over the open transfers.
+#[derive(Default, Serialize, JsonSchema)]
+pub(crate) struct Relay {
+    delivered: u64,
+    refunded: u64,
+    failed: u64,
+}
+
+async fn pass(one: &ChainClient, other: &ChainClient, key: &KeyFile) -> Result<Relay, Failure> {
+    let mut done = Relay::default();
+    for (from, to) in [(one, other), (other, one)] {
+        let id = to.genesis().id().0.0;
+        for transfer in from.outbox().await?.iter().filter(|transfer| transfer.peer == id) {
+            match from.relay(to, key, transfer).await {
+                Ok(Relayed::Delivered) => done.delivered += 1,
+                Ok(Relayed::Refunded) => done.refunded += 1,
+                Err(error) => {
+                    eprintln!("transfer {} to chain {:.16}: {error}", transfer.id, Hex(id).to_string());
+                    done.failed += 1;
+                }
+            }
+        }
+    }
+    // Following comes last, because it needs both connections, and a refund only one.
+    one.follow_peer(other, key).await?;
+    other.follow_peer(one, key).await?;
+    Ok(done)
+}
+
+async fn relay(
+    context: &Context,
+    chains: (&ChainClient, &ChainClient),
+    key: &KeyFile,
+    watch: bool,
+) -> Result<(), Failure> {
+    let print = |done: &Relay| {
+        context.format.print(done, |done| {
+            format!("{} delivered, {} refunded, {} failed", done.delivered, done.refunded, done.failed)
+        })
+    };
+    loop {
+        let pause = match pass(chains.0, chains.1, key).await {
+            Ok(done) if !watch && done.failed == 0 => return print(&done),
+            Ok(done) if !watch => {
+                print(&done)?;
+                return Err(Failure::check("refused", "some transfers are still open")
+                    .hint("run it again; a transfer is refunded after its deadline"));
+            }
+            Err(failure) if !watch => return Err(failure),
+            Ok(Relay { delivered: 0, refunded: 0, failed: 0 }) => POLL,
+            Ok(done) => print(&done).map(|()| if done.failed == 0 { POLL } else { RETRY })?,
+            Err(failure) => {
+                eprintln!("warning: {}; trying again", failure.reason());
+                RETRY
+            }
+        };
+        tokio::time::sleep(pause).await;
+    }
+}
+
+async fn list(context: &Context, chain: &ChainClient) -> Result<(), Failure> {
+    let shown = Bridges { peers: chain.peers().await?, open: chain.outbox().await? };
+    let labels = Labels::of(chain, Vec::from_iter(shown.peers.iter().map(|peer| peer.asset))).await;
+    let short = |id: [u8; 32]| format!("{:.16}", Hex(id).to_string());
+    let peer = |peer: &Peer| {
+        let side = if peer.is_voucher {
+            format!("issues {}", labels.name(peer.asset))
+        } else {
+            format!("locks {}", labels.show(peer.asset, peer.locked))
+        };
+        vec![short(peer.chain), peer.epoch.to_string(), side]
+    };
+    let transfer = |one: &Transfer| {
+        let amount = shown
+            .peers
+            .iter()
+            .find(|peer| peer.chain == one.peer)
+            .map(|peer| labels.show(peer.asset, one.units));
+        vec![
+            one.id.to_string(),
+            short(one.peer),
+            amount.unwrap_or_default(),
+            one.to.address(),
+            time(one.deadline_ms),
+        ]
+    };
+    context.format.print(&shown, |Bridges { peers, open }| {
+        let peers = table(&["peer", "epoch", "this chain"], peers.iter().map(peer));
+        if open.is_empty() {
+            peers
+        } else {
+            format!(
+                "{peers}\n\n{}",
+                table(&["transfer", "peer", "amount", "to", "deadline"], open.iter().map(transfer))
+            )
+        }
+    })
+}
+
+pub(crate) async fn run(
+    context: &Context,
+    chain: &ChainClient,
+    command: BridgeCommand,
+) -> Result<(), Failure> {
+    let open = |args: PeerArgs| context.with_config(args.peer).chain();
+    match command {
+        BridgeCommand::Connect { peer, lock, vouchers, symbol, out } => {
+            let peer = open(peer)?;
+            let side = match (lock, vouchers) {
+                (_, Some(asset)) => {
+                    let info = asset.info(&peer).await?;
+                    let symbol = symbol.or(info.terms.map(|terms| terms.symbol));
+                    let symbol = symbol.ok_or_else(|| {
+                        Failure::usage("the asset has no symbol; give the vouchers one with --symbol")
+                    })?;
+                    Side::Vouchers { symbol: symbol.to_ascii_uppercase(), decimals: info.asset.decimals }
+                }
+                (asset, None) => Side::Lock {
+                    asset: asset
+                        .ok_or_else(|| Failure::usage("give --lock or --vouchers"))?
+                        .id(chain)
+                        .await?,
+                },
+            };
+            propose(context, chain, peer.connection(side), &out).await
+        }
+        BridgeCommand::Send { peer, to, amount, ttl, reference, execute: args } => {
+            let other = open(peer)?;
+            let (peer, to) = (other.genesis().id().0.0, to.checked(chain).await?);
+            let (_, units) = amount.of(chain, &AssetOf::Id(chain.peer(&peer).await?.asset)).await?;
+            let timeout_ms = u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX);
+            execute(
+                context,
+                chain,
+                Act::Send { peer, to, units, timeout_ms, reference: reference.unwrap_or_default() }.body(),
+                &args,
+            )
+            .await
+        }
+        BridgeCommand::Relay { peer, watch, sign } => {
+            relay(context, (chain, &open(peer)?), &load(&sign.key)?, watch).await
+        }
+        BridgeCommand::Ls => list(context, chain).await,
+    }
+}

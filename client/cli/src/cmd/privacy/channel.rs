@@ -1,0 +1,281 @@
+//! `wmall channel`. A client's channels are the configuration files `channels/NAME.toml` beside its own.
+
+use std::path::{Path, PathBuf};
+
+use clap::Subcommand;
+use schemars::JsonSchema;
+use serde::Serialize;
+use wmall_chain::{Config, InitOptions};
+use wmall_chain_api::{GenesisFiles, Hex};
+use wmall_chain_runtime::channels::channel_name;
+use wmall_chain_runtime::council::Ready;
+use wmall_client::{ChainConfig, ClientConfig};
+use wmall_ledger::{encode, show_key};
+use wmall_proto::identity::{Access, Scope};
+use wmall_proto::{MetadataAddress, NodeName};
+use wmall_rbft::Epoch;
+
+use crate::cmd::chain::account::{load, parse_key};
+use crate::cmd::chain::council::{self, CouncilCommand};
+use crate::cmd::chain::init::{self, ChainInitArgs};
+use crate::cmd::context::Context;
+use crate::cmd::files::{create_directory, replace};
+use crate::cmd::nodes::join::write_config;
+use crate::exit::Failure;
+use crate::output::{line, table};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum ChannelCommand {
+    /// Create a channel: its genesis, its buckets, and a directory for each validator.
+    ///
+    /// This needs an operator of the store, and makes all validators' keys on this machine. Members that keep their keys to
+    /// themselves use `wmall chain genesis new --channel` instead.
+    Create {
+        /// Name of the channel.
+        name: NodeName,
+        #[command(flatten)]
+        chain: ChainInitArgs,
+    },
+    /// Prepare the validator of a new member, and its request to the channel's council.
+    Join {
+        /// Directory with the channel's genesis.
+        #[arg(long, value_name = "DIR")]
+        genesis: PathBuf,
+        /// Directory to create for the validator.
+        #[arg(long)]
+        dir: PathBuf,
+        /// Name and address of the validator.
+        #[arg(long, value_name = "NAME=HOST:PORT")]
+        validator: MetadataAddress,
+        /// The channel's current epoch, as a member's `wmall channel ls` shows it. [default: ask the channel]
+        #[arg(long, value_name = "N")]
+        epoch: Option<u64>,
+    },
+    /// Draft the council's decision that removes a member's validator. The archive's key then changes.
+    Leave {
+        /// Name of the channel.
+        name: NodeName,
+        /// Public key of the validator, as `wmall channel ls` shows it.
+        #[arg(value_parser = parse_key)]
+        validator: Hex,
+        /// File to write the draft to.
+        #[arg(long, value_name = "FILE")]
+        out: PathBuf,
+    },
+    /// List this client's channels, and their members.
+    Ls,
+}
+
+/// A channel of this client.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct Channel {
+    name: String,
+    /// The file to pass to --config.
+    config: PathBuf,
+    chain: Option<Hex>,
+    epoch: Option<u64>,
+    members: Vec<Member>,
+    /// Why the channel could not be read.
+    error: Option<String>,
+}
+
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "ChannelMember")]
+struct Member {
+    key: Hex,
+    address: Option<String>,
+}
+
+fn directory(context: &Context) -> Result<PathBuf, Failure> {
+    Ok(context.config_file()?.with_file_name("channels"))
+}
+
+fn config_of(context: &Context, name: &str) -> Result<PathBuf, Failure> {
+    Ok(directory(context)?.join(format!("{name}.toml")))
+}
+
+fn failed(error: &dyn std::error::Error) -> Failure {
+    Failure::local("cannot set up the channel", error)
+}
+
+/// Writes this client's configuration for a channel, unless it has one.
+fn remember(
+    context: &Context,
+    name: &str,
+    genesis: &Path,
+    validators: &[MetadataAddress],
+) -> Result<(), Failure> {
+    let (file, own) = (config_of(context, name)?, context.client_config()?);
+    if !file.exists() {
+        let [identity_dir, genesis] =
+            [&own.identity_dir, genesis].map(|path| std::path::absolute(path).map_err(|e| failed(&e)));
+        let validators =
+            validators.iter().map(|validator| init::rpc_address(&validator.address).into()).collect();
+        let chain = Some(ChainConfig { validators, genesis: genesis?, access: None });
+        create_directory(&directory(context)?)?;
+        write_config(&file, ClientConfig { identity_dir: identity_dir?, chain, ..own }.to_text())?;
+    }
+    line(&format!("use the channel with `wmall --config {}`", file.display()))
+}
+
+/// Fails if this client knows another channel by this name.
+fn check_name(context: &Context, name: &str, genesis: &GenesisFiles) -> Result<(), Failure> {
+    let file = config_of(context, name)?;
+    if file.exists()
+        && Some(context.with_config(file.clone()).chain()?.genesis().id())
+            != genesis.load().ok().map(|new| new.id())
+    {
+        return Err(Failure::usage(format!("{} is that of another channel named {name}", file.display()))
+            .hint("choose another name, or move that file"));
+    }
+    Ok(())
+}
+
+async fn join(
+    context: &Context,
+    (genesis, dir): (&Path, &Path),
+    validator: &MetadataAddress,
+    epoch: Option<u64>,
+) -> Result<(), Failure> {
+    let files = GenesisFiles::new(genesis);
+    let (id, sections) =
+        (files.load().map_err(|e| failed(&e))?.id(), files.sections().map_err(|e| failed(&e))?);
+    let name = channel_name(&sections).and_then(|name| NodeName::new(name).ok());
+    let name =
+        name.ok_or_else(|| Failure::usage(format!("{} is not the genesis of a channel", genesis.display())))?;
+    let (name, copy) = (name.as_str(), GenesisFiles::new(&dir.join("genesis")));
+    let user = init::store_name(Some(name), &validator.name)?;
+    check_name(context, name, &files)?;
+    let file = dir.join("validator.toml");
+    if copy.exists() && copy.load().map_err(|e| failed(&e))?.id() != id || file.exists() && !copy.exists() {
+        return Err(Failure::usage(format!("{} belongs to another validator", dir.display()))
+            .hint("use another directory"));
+    }
+    let asked = async {
+        Ok::<_, Failure>(context.with_config(config_of(context, name)?).chain()?.validators().await?.epoch)
+    };
+    let epoch = match epoch {
+        Some(epoch) => epoch,
+        None => asked.await.map_err(|_| {
+            Failure::usage("the channel's epoch is unknown")
+                .hint("pass --epoch; a member's `wmall channel ls` shows it")
+        })?,
+    };
+    let scope = |bucket: Result<_, _>| {
+        Ok::<_, Failure>(Scope { bucket: Some(bucket.map_err(|e| failed(&e))?), access: Access::Write })
+    };
+    let scopes = [scope(wmall_archive::long_bucket(&id))?, scope(wmall_archive::short_bucket(&id))?];
+    create_directory(dir)?;
+    let equipped = init::equip(
+        (&context.connect().await?, &context.client_config()?),
+        (dir, validator),
+        (&files, Some(name)),
+        &scopes,
+    )
+    .await;
+    equipped.map_err(|failure| match failure.code() {
+        "denied" => failure.hint(format!(
+            "have an operator run `wmall node token create --role validator --name {user} --scope {} --scope {}`; put \
+             the token in WMALL_TOKEN, run `wmall user init --dir {}`, and then this command again",
+            scopes[0],
+            scopes[1],
+            dir.display()
+        )),
+        _ => failure,
+    })?;
+    if !file.exists() {
+        write_config(&file, init::validator_config(validator).to_text())?;
+    }
+    let config = Config::load(&file)?;
+    if !config.raw.key.exists() {
+        wmall_chain::init(&config, InitOptions::default()).map_err(|e| failed(&e))?;
+    }
+    let (key, request) = (load(&config.raw.key)?, dir.join("ready"));
+    let signer = (key.public(), &key.signer() as &dyn wmall_rbft::Signer);
+    replace(&request, &encode(&Ready::sign(&id, Epoch(epoch), validator.address.to_string(), signer)))?;
+    line(&format!(
+        "start validator {} with `wmall --config {} validator run`\nthe channel's council adds it with `wmall chain council seats --add {}`",
+        show_key(&key.public()),
+        file.display(),
+        request.display()
+    ))?;
+    remember(context, name, &dir.join("genesis"), std::slice::from_ref(validator))
+}
+
+async fn describe(context: &Context, config: PathBuf) -> Channel {
+    let name = config.file_stem().unwrap_or_default().to_string_lossy().into();
+    let mut shown =
+        Channel { name, config: config.clone(), chain: None, epoch: None, members: Vec::new(), error: None };
+    let read = async {
+        let chain = context.with_config(config).chain()?;
+        shown.chain = Some(chain.genesis().id().0.into());
+        let validators = chain.validators().await?;
+        shown.epoch = Some(validators.epoch);
+        shown.members = validators
+            .seats
+            .into_iter()
+            .map(|seat| Member { key: seat.key, address: seat.address })
+            .collect();
+        Ok::<_, Failure>(())
+    };
+    shown.error = read.await.err().map(|failure| failure.reason().into());
+    shown
+}
+
+async fn list(context: &Context) -> Result<(), Failure> {
+    let entries =
+        std::fs::read_dir(directory(context)?).into_iter().flatten().flatten().map(|entry| entry.path());
+    let mut files =
+        Vec::from_iter(entries.filter(|path| path.extension().is_some_and(|extension| extension == "toml")));
+    files.sort();
+    let channels =
+        futures_util::future::join_all(files.into_iter().map(|file| describe(context, file))).await;
+    let rows = |channel: &Channel| {
+        let row = |member: String, address: String| {
+            vec![
+                channel.name.clone(),
+                channel.epoch.map_or("-".into(), |epoch| epoch.to_string()),
+                member,
+                address,
+            ]
+        };
+        let members = channel
+            .members
+            .iter()
+            .map(|member| row(show_key(&member.key.0), member.address.clone().unwrap_or_default()));
+        Vec::from_iter(members.chain(channel.error.clone().map(|error| row("-".into(), error))))
+    };
+    context.format.print(&channels, |channels| {
+        table(&["channel", "epoch", "validator", "address"], channels.iter().flat_map(rows))
+    })
+}
+
+pub(crate) async fn run(context: &Context, command: ChannelCommand) -> Result<(), Failure> {
+    match command {
+        ChannelCommand::Create { name, chain } => {
+            let (genesis, validators) = (chain.dir.join("genesis"), chain.validators.clone());
+            check_name(context, name.as_str(), &GenesisFiles::new(&genesis))?;
+            init::init(context, chain, Some(name.as_str())).await?;
+            remember(context, name.as_str(), &genesis, &validators)
+        }
+        ChannelCommand::Join { genesis, dir, validator, epoch } => {
+            join(context, (&genesis, &dir), &validator, epoch).await
+        }
+        ChannelCommand::Leave { name, validator, out } => {
+            let file = config_of(context, name.as_str())?;
+            if !file.exists() {
+                return Err(Failure::check("not_found", format!("this client has no channel {name}"))
+                    .hint("`wmall channel ls` lists them"));
+            }
+            let channel = context.with_config(file.clone());
+            let seats = CouncilCommand::Seats { add: Vec::new(), remove: vec![validator], force: false, out };
+            council::run(&channel, &channel.chain()?, seats).await?;
+            context.confirm(format!(
+                "sign and submit it with `--config {}`; then revoke the member's store identity, RPC tokens and entries in `followers.allow`",
+                file.display()
+            ));
+            Ok(())
+        }
+        ChannelCommand::Ls => list(context).await,
+    }
+}

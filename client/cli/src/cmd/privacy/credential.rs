@@ -1,0 +1,335 @@
+//! `wmall credential`: weekly attributes from an issuer, and payments and polls under pseudonyms.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::Subcommand;
+use schemars::JsonSchema;
+use serde::Serialize;
+use wmall_chain_runtime::credentials::{
+    Act, Allowance, Issuer, Purpose, PurposeId, PurposeTerms, end_of_week, week_of,
+};
+use wmall_client::{ChainClient, CredentialFile};
+use wmall_ledger::{AccountId, Body};
+use wmall_runtime::clock::now_ms;
+
+use crate::cmd::chain::account::{AccountOf, SignArgs, id_of, load, parse_account};
+use crate::cmd::chain::amount::{AmountArgs, AssetOf, Labels, parse_amount};
+use crate::cmd::chain::transaction::{ExecuteArgs, execute, execute_proven};
+use crate::cmd::context::Context;
+use crate::cmd::files::{read_at_most, write_secret};
+use crate::cmd::parse::parse_duration;
+use crate::exit::Failure;
+use crate::output::{printable, time};
+
+const MAX_FILE_BYTES: u64 = 64 << 10;
+const MAX_HOLDERS: usize = 64;
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct PurposeArgs {
+    /// The purpose's owner: an address, id or key file.
+    #[arg(value_parser = parse_account)]
+    owner: AccountOf,
+    /// Name of the purpose.
+    name: String,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct OpenArgs {
+    /// Name of the new purpose.
+    name: String,
+    /// The issuer whose credentials count: an address, id or key file.
+    #[arg(long, value_parser = parse_account, value_name = "ACCOUNT")]
+    issuer: AccountOf,
+    /// An attribute that holders must have, and disclose. All others stay hidden.
+    #[arg(long, value_name = "NAME=VALUE", value_parser = parse_attribute)]
+    require: Vec<(String, String)>,
+    /// Make it a poll. Give this once for each option.
+    #[arg(long = "option", value_name = "TEXT")]
+    options: Vec<String>,
+    /// Time until the purpose closes.
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, default_value = "7days")]
+    ttl: Duration,
+    /// Amount that each new pseudonym receives, such as 5.00.
+    #[arg(long, value_name = "AMOUNT", requires = "budget")]
+    allowance: Option<String>,
+    /// Amount that you set aside for allowances. What is left comes back when the purpose closes.
+    #[arg(long, value_name = "AMOUNT", requires = "allowance")]
+    budget: Option<String>,
+    /// Symbol or id of the allowance's asset.
+    #[arg(long, default_value = "0")]
+    asset: AssetOf,
+    #[command(flatten)]
+    execute: ExecuteArgs,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum CredentialCommand {
+    /// Make your account an issuer. Its attributes cannot change later.
+    Issuer {
+        /// Names of 1 to 8 attributes.
+        #[arg(required = true, value_name = "ATTRIBUTE")]
+        attributes: Vec<String>,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
+    /// As a holder, apply to an issuer, once.
+    Apply {
+        /// The issuer: an address, id or key file.
+        #[arg(value_parser = parse_account)]
+        issuer: AccountOf,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
+    /// As an issuer, certify up to 64 holders for a week. Weeks start on Monday, in UTC.
+    Certify {
+        /// The holders: addresses, ids or key files.
+        #[arg(required = true, value_parser = parse_account, value_name = "HOLDER")]
+        holders: Vec<AccountOf>,
+        /// The value of an attribute. Give one for each.
+        #[arg(long, required = true, value_name = "NAME=VALUE", value_parser = parse_attribute)]
+        set: Vec<(String, String)>,
+        /// Certify the next week instead of the current one.
+        #[arg(long)]
+        next_week: bool,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
+    /// As a holder, save your current credential in a file. Keep the file secret.
+    Fetch {
+        /// The issuer: an address, id or key file.
+        #[arg(value_parser = parse_account)]
+        issuer: AccountOf,
+        /// File to write to.
+        #[arg(short = 'O', long, value_name = "FILE")]
+        out: PathBuf,
+        #[command(flatten)]
+        sign: SignArgs,
+    },
+    /// Open a purpose, such as a shop's offer or a poll, in which each holder has one pseudonym.
+    Open(OpenArgs),
+    /// Prove your attributes, and make a fresh key the session of your pseudonym until the week ends.
+    Enrol {
+        #[command(flatten)]
+        purpose: PurposeArgs,
+        /// File that `fetch` has written.
+        #[arg(long, value_name = "FILE")]
+        credential: PathBuf,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
+    /// As a session, pay the purpose's owner under your pseudonym.
+    Pay {
+        #[command(flatten)]
+        purpose: PurposeArgs,
+        #[command(flatten)]
+        amount: AmountArgs,
+        /// Symbol or id of the asset.
+        #[arg(long, default_value = "0")]
+        asset: AssetOf,
+        /// Your own id for the payment. Sending it again has no effect.
+        #[arg(long, value_name = "TEXT")]
+        reference: Option<String>,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
+    /// As a session, cast your pseudonym's only vote.
+    Vote {
+        #[command(flatten)]
+        purpose: PurposeArgs,
+        /// The option, as `show` lists it.
+        option: String,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
+    /// Show a purpose's terms and votes, verified by a proof.
+    Show(PurposeArgs),
+}
+
+/// A purpose, with the names of its issuer's attributes.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct ShownPurpose {
+    #[serde(flatten)]
+    purpose: Purpose,
+    attributes: Vec<String>,
+}
+
+impl PurposeArgs {
+    fn id(self) -> Result<PurposeId, Failure> {
+        Ok(PurposeId { owner: id_of(self.owner)?, name: self.name })
+    }
+}
+
+fn parse_attribute(text: &str) -> Result<(String, String), &'static str> {
+    text.split_once('=')
+        .map(|(name, value)| (name.trim().into(), value.trim().into()))
+        .ok_or("expected NAME=VALUE")
+}
+
+/// Returns the value given for each attribute of the issuer.
+fn values(issuer: &Issuer, given: &[(String, String)]) -> Result<Vec<Option<String>>, Failure> {
+    let value = |name: &String| given.iter().find(|(own, _)| own == name).map(|(_, value)| value.clone());
+    let values = Vec::from_iter(issuer.attributes.iter().map(value));
+    if values.iter().flatten().count() != given.len() {
+        return Err(Failure::usage("an attribute is unknown, or was given twice")
+            .hint(format!("the issuer has {:?}", issuer.attributes)));
+    }
+    Ok(values)
+}
+
+async fn certify(
+    chain: &ChainClient,
+    key: &Path,
+    holders: Vec<AccountOf>,
+    set: &[(String, String)],
+    week: u64,
+) -> Result<Body, Failure> {
+    if holders.len() > MAX_HOLDERS {
+        return Err(Failure::usage(format!("one command certifies at most {MAX_HOLDERS} holders")));
+    }
+    let (key, mut certificates) = (load(key)?, Vec::new());
+    let issuer = chain.issuer(&key.account()).await?;
+    let values: Option<Vec<String>> = values(&issuer, set)?.into_iter().collect();
+    let values =
+        values.ok_or_else(|| Failure::usage(format!("give --set for each of {:?}", issuer.attributes)))?;
+    for holder in holders {
+        certificates.push(chain.certificate(&key, id_of(holder)?, (week, values.clone())).await?);
+    }
+    Ok(Act::Certify { certificates }.body())
+}
+
+async fn open(context: &Context, chain: &ChainClient, args: OpenArgs) -> Result<(), Failure> {
+    let OpenArgs { name, issuer, require, options, ttl, allowance, budget, asset, execute: args } = args;
+    let issuer = id_of(issuer)?;
+    let allowance = match allowance.zip(budget) {
+        Some((units, budget)) => {
+            let info = asset.info(chain).await?;
+            let [units, budget] = [units, budget].map(|amount| parse_amount(&amount, info.asset.decimals));
+            Some(Allowance { asset: info.id, units: units?, budget: budget? })
+        }
+        None => None,
+    };
+    let until_ms = now_ms().saturating_add(u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX));
+    let terms = PurposeTerms {
+        issuer,
+        requires: values(&chain.issuer(&issuer).await?, &require)?,
+        until_ms,
+        options,
+        allowance,
+    };
+    execute(context, chain, Act::Open { name, terms }.body(), &args).await
+}
+
+async fn fetch(
+    context: &Context,
+    chain: &ChainClient,
+    issuer: AccountId,
+    key: &Path,
+    out: &Path,
+) -> Result<(), Failure> {
+    let file = chain.credential(&load(key)?, issuer).await?;
+    write_secret(out, &file.to_bytes())?;
+    for certificate in file.certificates() {
+        context.confirm(format!(
+            "saved {:?}, valid until {}",
+            certificate.values,
+            time(end_of_week(certificate.week))
+        ));
+    }
+    Ok(())
+}
+
+async fn enrol(
+    context: &Context,
+    chain: &ChainClient,
+    purpose: PurposeId,
+    file: &Path,
+    args: &ExecuteArgs,
+) -> Result<(), Failure> {
+    let credential = CredentialFile::read(&read_at_most(file, MAX_FILE_BYTES)?).ok_or_else(|| {
+        Failure::usage(format!("{} is not a valid credential", file.display()))
+            .hint("save it again with `wmall credential fetch`")
+    })?;
+    let payers = args.payers()?;
+    if credential.certificates().iter().any(|certificate| payers.contains(&certificate.holder)) {
+        return Err(Failure::usage("your known account would send or pay for this, which links it to the pseudonym")
+            .hint("use a fresh key from `wmall chain key new`; the purpose's owner can pay with --fee-payer and --draft"));
+    }
+    execute_proven(context, chain, chain.enrolment(&credential, purpose).await?, args).await
+}
+
+async fn show(context: &Context, chain: &ChainClient, id: &PurposeId) -> Result<(), Failure> {
+    let purpose = chain.purpose(id).await?;
+    let (attributes, terms) = (chain.issuer(&purpose.terms.issuer).await?.attributes, &purpose.terms);
+    let mut lines = vec![
+        format!("issuer     {}", terms.issuer.address()),
+        format!("closes     {}", time(terms.until_ms)),
+    ];
+    let required =
+        attributes.iter().zip(&terms.requires).filter_map(|(name, value)| Some((name, value.as_ref()?)));
+    lines.extend(required.map(|(name, value)| printable(&format!("requires   {name}={value}"))));
+    if let Some(Allowance { asset, units, budget }) = terms.allowance {
+        let labels = Labels::of(chain, [asset]).await;
+        lines.push(format!(
+            "allowance  {}, with {} left",
+            labels.show(asset, units),
+            labels.show(asset, budget)
+        ));
+    }
+    lines.push(format!("enrolled   {}", purpose.enrolled));
+    lines.extend(
+        terms
+            .options
+            .iter()
+            .zip(&purpose.votes)
+            .map(|(option, votes)| printable(&format!("votes      {votes} for {option}"))),
+    );
+    context.format.print(&ShownPurpose { purpose, attributes }, |_| lines.join("\n"))
+}
+
+pub(crate) async fn run(
+    context: &Context,
+    chain: &ChainClient,
+    command: CredentialCommand,
+) -> Result<(), Failure> {
+    let (body, args) = match command {
+        CredentialCommand::Issuer { attributes, execute } => {
+            (chain.found_issuer(&load(&execute.sign.key)?, attributes)?, execute)
+        }
+        CredentialCommand::Apply { issuer, execute } => {
+            (chain.application(&load(&execute.sign.key)?, id_of(issuer)?)?, execute)
+        }
+        CredentialCommand::Certify { holders, set, next_week, execute } => (
+            certify(chain, &execute.sign.key, holders, &set, week_of(now_ms()) + u64::from(next_week))
+                .await?,
+            execute,
+        ),
+        CredentialCommand::Pay { purpose, amount, asset, reference, execute } => {
+            let (asset, units) = amount.of(chain, &asset).await?;
+            (
+                Act::Pay { purpose: purpose.id()?, asset, units, reference: reference.unwrap_or_default() }
+                    .body(),
+                execute,
+            )
+        }
+        CredentialCommand::Vote { purpose, option, execute } => {
+            let purpose = purpose.id()?;
+            let options = chain.purpose(&purpose).await?.terms.options;
+            let at = options.iter().position(|known| *known == option);
+            let at = at.ok_or_else(|| {
+                Failure::usage(format!("there is no option {option:?}"))
+                    .hint(format!("the options are {options:?}"))
+            })?;
+            (Act::Vote { purpose, option: at as u8 }.body(), execute)
+        }
+        CredentialCommand::Fetch { issuer, out, sign } => {
+            return fetch(context, chain, id_of(issuer)?, &sign.key, &out).await;
+        }
+        CredentialCommand::Open(args) => return open(context, chain, args).await,
+        CredentialCommand::Enrol { purpose, credential, execute } => {
+            return enrol(context, chain, purpose.id()?, &credential, &execute).await;
+        }
+        CredentialCommand::Show(purpose) => return show(context, chain, &purpose.id()?).await,
+    };
+    execute(context, chain, body, &args).await
+}

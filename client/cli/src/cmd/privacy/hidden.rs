@@ -1,0 +1,264 @@
+//! `wmall hidden`: shields an asset, pays hidden amounts of it, and audits such payments.
+
+use std::path::{Path, PathBuf};
+
+use clap::Subcommand;
+use schemars::JsonSchema;
+use serde::Serialize;
+use wmall_chain_api::KeyFile;
+use wmall_chain_runtime::shielded::{Act, Pool};
+use wmall_client::{AuditedNote, ChainClient, OwnNote, Payment};
+use wmall_ledger::json::Decimal;
+use wmall_ledger::{AccountId, AssetId, encode};
+
+use super::private::ensure_registered;
+use crate::cmd::chain::account::{Recipient, SignArgs, load};
+use crate::cmd::chain::amount::{AmountArgs, AssetOf, Labels};
+use crate::cmd::chain::council::propose;
+use crate::cmd::chain::draft::read_draft;
+use crate::cmd::chain::transaction::{ExecuteArgs, execute, execute_proven, repeated};
+use crate::cmd::context::Context;
+use crate::cmd::files::replace;
+use crate::exit::Failure;
+use crate::output::table;
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct MoveArgs {
+    #[command(flatten)]
+    amount: AmountArgs,
+    /// Symbol or id of the asset.
+    #[arg(long, default_value = "0")]
+    asset: AssetOf,
+    /// Your own id for the payment, which is public. Sending it again has no effect.
+    #[arg(long, value_name = "TEXT")]
+    reference: Option<String>,
+    #[command(flatten)]
+    execute: ExecuteArgs,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum HiddenCommand {
+    /// As an asset's issuer, allow hidden amounts, or change the auditor.
+    #[command(mut_arg("key", |key| key.required(false).default_value_if("out", clap::builder::ArgPredicate::IsPresent, "-")))]
+    Enable {
+        /// Symbol or id of the asset.
+        #[arg(long, default_value = "0")]
+        asset: AssetOf,
+        /// Account that must co-sign every payment, and can read its amounts.
+        #[arg(long, value_name = "ACCOUNT")]
+        auditor: Option<Recipient>,
+        /// For POINT: write a draft of the council's decision to this file.
+        #[arg(long, value_name = "FILE")]
+        out: Option<PathBuf>,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
+    /// Move an amount from your public balance to your hidden one. This amount is public.
+    Shield(MoveArgs),
+    /// Pay a hidden amount. The two accounts stay visible.
+    Transfer {
+        /// Address or id of the recipient, who must have run `wmall private register`.
+        to: Recipient,
+        #[command(flatten)]
+        args: MoveArgs,
+    },
+    /// Move an amount from your hidden balance to your public one. This amount is public.
+    Unshield(MoveArgs),
+    /// Recover your notes from the chain, and show their sum.
+    Balance {
+        /// Symbol or id of the asset.
+        #[arg(long, default_value = "0")]
+        asset: AssetOf,
+        #[command(flatten)]
+        sign: SignArgs,
+    },
+    /// As an asset's auditor, read the amounts of a draft.
+    Audit {
+        /// File that a payment with --draft has written.
+        file: PathBuf,
+        /// Also add your signature to the file.
+        #[arg(long = "sign")]
+        approve: bool,
+        #[command(flatten)]
+        key: SignArgs,
+    },
+}
+
+/// An account's hidden balance.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "HiddenBalance")]
+pub(crate) struct Balance {
+    #[serde(with = "Decimal")]
+    units: u64,
+    notes: Vec<OwnNote>,
+    pool: Pool,
+}
+
+/// The amounts of a draft.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "HiddenAudit")]
+pub(crate) struct Audit {
+    sender: AccountId,
+    asset: AssetId,
+    #[serde(with = "Decimal")]
+    shield: u64,
+    #[serde(with = "Decimal")]
+    unshield: u64,
+    notes: Vec<AuditedNote>,
+    signed: bool,
+}
+
+async fn pay(
+    context: &Context,
+    chain: &ChainClient,
+    payment: Payment,
+    args: MoveArgs,
+) -> Result<(), Failure> {
+    let (key, (asset, units)) = (load(&args.execute.sign.key)?, args.amount.of(chain, &args.asset).await?);
+    if units == 0 || args.execute.shared_account().is_some() {
+        return Err(Failure::usage("a hidden payment moves at least 1 unit, for the key's own account"));
+    }
+    if chain.pool(asset).await?.auditor.is_some_and(|auditor| auditor != key.account())
+        && !args.execute.is_draft()
+    {
+        return Err(Failure::usage("the asset's auditor must sign too")
+            .hint("add --draft FILE; the auditor runs `wmall hidden audit FILE --sign`, and then anyone `wmall chain submit FILE`"));
+    }
+    let reference = args.reference.unwrap_or_default();
+    // A retry may no longer have the notes to build the payment from.
+    if !reference.is_empty()
+        && let Some(first) = chain.reference(&key.account(), &reference).await?
+    {
+        let payee = if let Payment::Transfer(to) = payment {
+            Some(to).filter(|to| *to != key.account())
+        } else {
+            None
+        };
+        let public = |kind| if payment == kind { units } else { 0 };
+        if first.content
+            != wmall_chain_runtime::shielded::reference_content(
+                asset,
+                payee,
+                (public(Payment::Shield), public(Payment::Unshield)),
+            )
+        {
+            return Err(Failure::check(
+                "reference_used",
+                "the reference was used for a different payment; nothing was sent",
+            )
+            .hint("choose another reference"));
+        }
+        return repeated(context, chain, &first).await;
+    }
+    if payment == Payment::Shield && args.execute.payers()?.len() == 1 {
+        ensure_registered(context, chain, &key).await?;
+    }
+    execute_proven(
+        context,
+        chain,
+        chain.hidden_payment(&key, payment, (asset, units), reference).await?,
+        &args.execute,
+    )
+    .await
+}
+
+async fn balance(
+    context: &Context,
+    chain: &ChainClient,
+    asset: AssetId,
+    key: &KeyFile,
+) -> Result<(), Failure> {
+    let (pool, mut notes, labels) =
+        (chain.pool(asset).await?, chain.notes(key).await?, Labels::of(chain, [asset]).await);
+    notes.retain(|note| note.asset == asset);
+    let units = notes.iter().fold(0u64, |sum, note| sum.saturating_add(note.units));
+    context.format.print(&Balance { units, notes, pool }, |Balance { notes, .. }| {
+        let row =
+            |note: &OwnNote| vec![note.id.to_string(), labels.show(asset, note.units), note.from.address()];
+        let notes = table(&["note", "amount", "from"], notes.iter().map(row));
+        format!(
+            "{notes}\nhidden balance: {}, of {} in the pool",
+            labels.show(asset, units),
+            labels.show(asset, pool.total)
+        )
+    })
+}
+
+async fn audit(
+    context: &Context,
+    chain: &ChainClient,
+    file: &Path,
+    key: &KeyFile,
+    approve: bool,
+) -> Result<(), Failure> {
+    let mut draft = read_draft(chain, file)?;
+    let (sender, own) = (draft.unsigned.sender, key.account());
+    let Some(Act::Move(action)) = Act::of(&draft.unsigned.body) else {
+        return Err(Failure::usage(format!("{} is not a hidden payment", file.display())));
+    };
+    // The signature would also authorize spending from any account that has this key.
+    let parties = [Some(sender), draft.unsigned.fee_payer].into_iter().flatten();
+    for party in parties {
+        if chain.keys_of(&party).await?.map_or(party == own, |keys| keys.contains(&key.public())) {
+            return Err(Failure::usage("the draft spends from an account of this key")
+                .hint("to allow that, use `wmall chain draft sign`"));
+        }
+    }
+    let notes =
+        AuditedNote::all_in(&action, key).filter(|_| action.auditor == Some(own)).ok_or_else(|| {
+            Failure::check(
+                "bad_proof",
+                "the draft's amounts are not encrypted to this key, or do not match its commitments",
+            )
+            .hint("use the key of the asset's auditor; if it is, do not sign")
+        })?;
+    if approve {
+        key.add_to(&mut draft);
+        replace(file, &encode(&draft))?;
+    }
+    let (asset, labels) = (action.asset, Labels::of(chain, [action.asset]).await);
+    let shown =
+        Audit { sender, asset, shield: action.shield, unshield: action.unshield, notes, signed: approve };
+    context.format.print(&shown, |Audit { shield, unshield, notes, .. }| {
+        let public =
+            [("shields  ", shield), ("unshields", unshield)].into_iter().filter(|(_, units)| **units > 0);
+        let public = public.map(|(verb, units)| format!("{verb}  {}\n", labels.show(asset, *units)));
+        let notes = notes.iter().map(|note| {
+            format!("pays       {} to {}\n", labels.show(asset, note.units), note.owner.address())
+        });
+        let next =
+            if approve { "signed; send it with `wmall chain submit`" } else { "add --sign to approve it" };
+        format!("sender     {}\n{}{next}", sender.address(), String::from_iter(public.chain(notes)))
+    })
+}
+
+pub(crate) async fn run(
+    context: &Context,
+    chain: &ChainClient,
+    command: HiddenCommand,
+) -> Result<(), Failure> {
+    match command {
+        HiddenCommand::Enable { asset, auditor, out, execute: args } => {
+            let auditor = match auditor {
+                Some(auditor) => Some(auditor.checked(chain).await?),
+                None => None,
+            };
+            let body = Act::Enable { asset: asset.id(chain).await?, auditor }.body();
+            match out {
+                Some(out) => propose(context, chain, body, &out).await,
+                None => execute(context, chain, body, &args).await,
+            }
+        }
+        HiddenCommand::Shield(args) => pay(context, chain, Payment::Shield, args).await,
+        HiddenCommand::Transfer { to, args } => {
+            pay(context, chain, Payment::Transfer(to.checked(chain).await?), args).await
+        }
+        HiddenCommand::Unshield(args) => pay(context, chain, Payment::Unshield, args).await,
+        HiddenCommand::Balance { asset, sign } => {
+            balance(context, chain, asset.id(chain).await?, &load(&sign.key)?).await
+        }
+        HiddenCommand::Audit { file, approve, key } => {
+            audit(context, chain, &file, &load(&key.key)?, approve).await
+        }
+    }
+}

@@ -1,0 +1,7 @@
+//! The chain's privacy commands. docs/guides/privacy.md describes them.
+
+pub(crate) mod bridge;
+pub(crate) mod channel;
+pub(crate) mod credential;
+pub(crate) mod hidden;
+pub(crate) mod private;

@@ -1,0 +1,298 @@
+//! `wmall private`: records that only a collection's members can read, each with a commitment on the chain.
+
+use std::path::{Path, PathBuf};
+
+use clap::Subcommand;
+use schemars::JsonSchema;
+use serde::Serialize;
+use wmall_chain_api::{Hex, KeyFile};
+use wmall_chain_runtime::private::{Act, READERS};
+use wmall_client::{
+    ChainClient, Client, Disclosure, MAX_PRIVATE_BYTES, PrivateError, PrivateRecords, ReaderKey,
+};
+use wmall_proto::BucketName;
+
+use crate::cmd::chain::account::{Recipient, SignArgs, load};
+use crate::cmd::chain::export::load_genesis;
+use crate::cmd::chain::transaction::{ExecuteArgs, execute, rehearse, step};
+use crate::cmd::context::Context;
+use crate::cmd::files::{read_at_most, write_secret};
+use crate::exit::Failure;
+use crate::output::{Listing, time};
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct CollectionArgs {
+    /// Name of the collection.
+    collection: String,
+    #[command(flatten)]
+    sign: SignArgs,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct RecordArgs {
+    #[command(flatten)]
+    of: CollectionArgs,
+    /// Id of the record, as `put` printed it.
+    id: Hex,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum PrivateCommand {
+    /// Publish your account's reader key, so that others can send it records and hidden amounts.
+    Register(ExecuteArgs),
+    /// Create a collection, with your account as its owner and first member.
+    Create {
+        #[command(flatten)]
+        of: CollectionArgs,
+        /// Bucket for the encrypted files. Every member needs the `write` scope on it.
+        #[arg(long)]
+        bucket: BucketName,
+    },
+    /// As the owner, add a member, and encrypt all records again. It is safe to repeat.
+    Grant {
+        #[command(flatten)]
+        of: CollectionArgs,
+        /// Address or id of the member.
+        account: Recipient,
+        /// Remove the member instead. It keeps what it has already downloaded.
+        #[arg(long)]
+        revoke: bool,
+    },
+    /// Encrypt and store a file of up to 64 MiB, commit to it on the chain, and print its id.
+    Put {
+        #[command(flatten)]
+        of: CollectionArgs,
+        /// File to store, or - for stdin.
+        file: PathBuf,
+    },
+    /// Decrypt a record, and check it against its commitment.
+    Get {
+        #[command(flatten)]
+        record: RecordArgs,
+        /// File to write to, or - for stdout.
+        #[arg(short = 'O', long, value_name = "FILE")]
+        out: PathBuf,
+    },
+    /// List a collection's records, as one validator reports them.
+    Ls {
+        /// Name of the collection.
+        collection: String,
+    },
+    /// Write a file that reveals one record, and proves it to anyone who has the genesis.
+    Disclose {
+        #[command(flatten)]
+        record: RecordArgs,
+        /// File to write to.
+        #[arg(short = 'O', long, value_name = "FILE")]
+        out: PathBuf,
+    },
+    /// Verify a disclosure offline.
+    Verify {
+        /// File that `disclose` has written.
+        file: PathBuf,
+        /// Directory with the chain's genesis. [default: that of the configuration]
+        #[arg(long, value_name = "DIR")]
+        genesis: Option<PathBuf>,
+        /// File to write the record's content to.
+        #[arg(short = 'O', long, value_name = "FILE")]
+        out: Option<PathBuf>,
+    },
+    /// As the owner or the author, delete a record's file for good. Its commitment stays.
+    Purge(RecordArgs),
+}
+
+/// A new record.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "StoredRecord")]
+pub(crate) struct Stored {
+    id: Hex,
+}
+
+impl From<PrivateError> for Failure {
+    fn from(error: PrivateError) -> Self {
+        match error {
+            PrivateError::Chain(error) => error.into(),
+            PrivateError::Store(error) => error.into(),
+        }
+    }
+}
+
+fn registration(key: &KeyFile) -> wmall_ledger::Body {
+    Act::Register { key: ReaderKey::of_account(key).id().bytes() }.body()
+}
+
+/// Publishes the key's own reader key, if the chain does not have it.
+pub(super) async fn ensure_registered(
+    context: &Context,
+    chain: &ChainClient,
+    key: &KeyFile,
+) -> Result<(), Failure> {
+    if chain.table_entry(&READERS, &key.account()).await?.is_none() {
+        step(chain, key, registration(key)).await?;
+        context.confirm("registered this account's reader key");
+    }
+    Ok(())
+}
+
+/// The connections and the key of a command on one collection.
+struct Session {
+    store: Client,
+    chain: ChainClient,
+    key: KeyFile,
+    collection: String,
+}
+
+impl Session {
+    async fn open(context: &Context, args: CollectionArgs) -> Result<Self, Failure> {
+        Ok(Self {
+            key: load(&args.sign.key)?,
+            chain: context.chain()?,
+            store: context.connect().await?,
+            collection: args.collection,
+        })
+    }
+
+    async fn records(&self) -> Result<PrivateRecords<'_>, PrivateError> {
+        PrivateRecords::open(&self.store, &self.chain, &self.key, &self.collection).await
+    }
+
+    async fn step(&self, act: impl FnOnce(String) -> Act) -> Result<(), Failure> {
+        step(&self.chain, &self.key, act(self.collection.clone()).body()).await
+    }
+
+    async fn create(&self, context: &Context, bucket: BucketName) -> Result<(), Failure> {
+        if self.store.bucket(bucket.clone()).await?.rules.retention_ms > 0 {
+            return Err(Failure::usage(format!(
+                "bucket {bucket} has a retention, so its records could not be purged"
+            ))
+            .hint("use a bucket from `wmall bucket create NAME --undelete 0s`"));
+        }
+        ensure_registered(context, &self.chain, &self.key).await?;
+        self.step(|collection| Act::Create { collection, bucket: bucket.to_string() }).await?;
+        context.confirm(format!("created collection {}", self.collection));
+        Ok(())
+    }
+
+    async fn grant(&self, context: &Context, account: Recipient, is_member: bool) -> Result<(), Failure> {
+        let (account, mut failed) = (account.checked(&self.chain).await?, 0);
+        self.step(|collection| Act::SetMember { collection, account, is_member }).await?;
+        let report = |id, error| {
+            eprintln!("record {}: {error}", Hex(id));
+            failed += 1;
+        };
+        let count = self.records().await?.reencrypt(report).await?;
+        context.confirm(format!("changed the members, and encrypted {count} records again"));
+        if failed > 0 {
+            return Err(Failure::check("corrupt", format!("{failed} records were not encrypted again"))
+                .hint("correct the causes above, and run it again"));
+        }
+        Ok(())
+    }
+
+    async fn put(&self, context: &Context, content: &[u8]) -> Result<(), Failure> {
+        let records = self.records().await?;
+        rehearse(
+            &self.chain,
+            &self.key,
+            Act::Commit { collection: self.collection.clone(), id: wmall_runtime::random::bytes() }.body(),
+        )
+        .await?;
+        let id = records.store(content).await?;
+        // The file stays even if this fails, because the commitment may still execute.
+        let committed = self.step(|collection| Act::Commit { collection, id }).await;
+        committed.inspect_err(|_| {
+            eprintln!("record {} is stored; it counts only if `wmall private ls` lists it", Hex(id))
+        })?;
+        context.format.print(&Stored { id: Hex(id) }, |stored| stored.id.to_string())
+    }
+}
+
+async fn list(context: &Context, chain: &ChainClient, name: &str) -> Result<(), Failure> {
+    let (collection, mut after) = (chain.collection(name).await?, None);
+    context.confirm(format!(
+        "members: {}",
+        Vec::from_iter(collection.members.iter().map(|member| member.address())).join(", ")
+    ));
+    let mut listing = Listing::new(context.format, &["id", "author", "added", "purged"]);
+    loop {
+        let page = chain.private_records(&collection, after).await?;
+        listing.page(&page, |one| {
+            vec![
+                Hex(one.id).to_string(),
+                one.author.address(),
+                time(one.time_ms),
+                one.purged_ms.map_or("-".into(), time),
+            ]
+        })?;
+        let Some(last) = page.last() else { return listing.end() };
+        after = Some(last.id);
+    }
+}
+
+fn verify(context: &Context, file: &Path, genesis: Option<&Path>, out: Option<&Path>) -> Result<(), Failure> {
+    let (genesis, bytes) = (load_genesis(context, genesis)?, read_at_most(file, 2 * MAX_PRIVATE_BYTES)?);
+    let (record, content) = Disclosure::verify(&bytes, &genesis).map_err(|why| {
+        let why = if let wmall_client::ChainError::NotProven(why) = why { why } else { why.to_string() };
+        Failure::check("bad_proof", format!("{}: {why}", file.display()))
+            .hint("get the file again, and check that the genesis is that of its chain")
+    })?;
+    out.map_or(Ok(()), |out| write_secret(out, content))?;
+    if out == Some(Path::new("-")) {
+        return Ok(());
+    }
+    context.format.print(&record, |record| {
+        let (author, when) = (record.author.address(), time(record.time_ms));
+        format!(
+            "proven: {author} committed to these {} bytes at {when}, as record {} of {}",
+            content.len(),
+            Hex(record.id),
+            record.collection
+        )
+    })
+}
+
+pub(crate) async fn run(context: &Context, command: PrivateCommand) -> Result<(), Failure> {
+    match command {
+        PrivateCommand::Register(args) => {
+            execute(context, &context.chain()?, registration(&load(&args.sign.key)?), &args).await
+        }
+        PrivateCommand::Create { of, bucket } => {
+            Session::open(context, of).await?.create(context, bucket).await
+        }
+        PrivateCommand::Grant { of, account, revoke } => {
+            Session::open(context, of).await?.grant(context, account, !revoke).await
+        }
+        PrivateCommand::Put { of, file } => {
+            let content = read_at_most(&file, MAX_PRIVATE_BYTES)?;
+            Session::open(context, of).await?.put(context, &content).await
+        }
+        PrivateCommand::Get { record, out } => write_secret(
+            &out,
+            &Session::open(context, record.of).await?.records().await?.read(&record.id.0).await?,
+        ),
+        PrivateCommand::Disclose { record, out } => {
+            write_secret(
+                &out,
+                &Session::open(context, record.of).await?.records().await?.disclose(&record.id.0).await?,
+            )?;
+            context.confirm(format!("wrote {}; it contains the record in the clear", out.display()));
+            Ok(())
+        }
+        PrivateCommand::Purge(RecordArgs { of, id: Hex(id) }) => {
+            let session = Session::open(context, of).await?;
+            session.step(|collection| Act::Purge { collection, id }).await?;
+            let deleted = session.records().await?.delete(&id).await;
+            deleted.inspect_err(|_| {
+                eprintln!("the record is marked as purged, but its file may remain; run this again")
+            })?;
+            context.confirm(
+                "purged the record; the data nodes erase its encrypted chunks within their grace periods",
+            );
+            Ok(())
+        }
+        PrivateCommand::Ls { collection } => list(context, &context.chain()?, &collection).await,
+        PrivateCommand::Verify { file, genesis, out } => {
+            verify(context, &file, genesis.as_deref(), out.as_deref())
+        }
+    }
+}
