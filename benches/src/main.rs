@@ -30,6 +30,7 @@ mod operators;
 mod peers;
 mod planner;
 mod points;
+mod privacy;
 mod processor;
 mod records;
 mod recovery;
@@ -321,6 +322,9 @@ fn measure_long(
     }
     if which.is("grants") {
         runtime.block_on(grants::run(devnet, (folder, binary), report))?;
+    }
+    if which.is("privacy") {
+        runtime.block_on(privacy::run(devnet, (folder, binary), report))?;
     }
     if which.is("mall") {
         escrow::run(report)?;

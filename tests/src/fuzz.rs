@@ -25,7 +25,7 @@ use wmall_rbft::{
 pub type Target = (&'static str, fn(&[u8]));
 
 /// All fuzz targets.
-pub const TARGETS: [Target; 10] = [
+pub const TARGETS: [Target; 12] = [
     ("codec", frames_and_answers),
     ("request", every_request),
     ("journal", journal),
@@ -36,7 +36,49 @@ pub const TARGETS: [Target; 10] = [
     ("ledger", ledger),
     ("validator", wmall_chain::read_any_frame),
     ("rpc", calls),
+    ("sealed", sealed),
+    ("zero_knowledge", zero_knowledge),
 ];
+
+/// Reads arbitrary bytes as sealed content, a keyring, a reader's key, an age file, a credential file and a disclosure.
+pub fn sealed(bytes: &[u8]) {
+    use wmall_client::{CredentialFile, Disclosure, Keyring, ReaderKey, SealKeys};
+    let keys = SealKeys::new([[1; 32]]);
+    if let Ok(content) = keys.open(bytes) {
+        assert_eq!(keys.seal(&content).as_deref(), Ok(bytes));
+    }
+    let reader = ReaderKey::parse(&String::from_utf8_lossy(bytes)).unwrap_or_else(ReaderKey::generate);
+    assert_eq!(reader.decrypt(bytes), None);
+    assert_eq!(Keyring::read(bytes, "bucket").and_then(|keyring| keyring.open::<u8>(&reader)), None);
+    let _ = CredentialFile::read(bytes);
+    let genesis = wmall_ledger::Genesis {
+        version: 1,
+        parameters: wmall_ledger::Parameters::default(),
+        time: wmall_rbft::Time(0),
+        validators: Vec::new(),
+        council: wmall_ledger::Council { keys: Vec::new(), threshold: 0 },
+        assets: Vec::new(),
+        predecessor: None,
+        archive: None,
+    };
+    assert!(Disclosure::verify(bytes, &genesis).is_err());
+}
+
+/// Verifies arbitrary bytes as the action of each module that has proofs. None is valid for this transaction.
+pub fn zero_knowledge(bytes: &[u8]) {
+    use wmall_ledger::{AccountId, Body, Runtime, Unsigned};
+    let chain = wmall_rbft::ChainId(wmall_rbft::Digest([7; 32]));
+    let all = [20, 21].map(|module| {
+        Unsigned::new(&chain, AccountId([7; 32]), 0, 0, Body { module, payload: bytes.into() })
+    });
+    assert_eq!(wmall_chain_runtime::Modules.verify_proofs(&all.each_ref()), [false; 2]);
+    let (points, rest) = bytes.as_chunks();
+    let _ = wmall_proofs::amount::balances(
+        (points, 0),
+        (&[], rest.len() as u64),
+        points.first().unwrap_or(&[0; 32]),
+    );
+}
 
 /// Decodes arbitrary bytes as a frame, a request and a response. Whatever decodes must round-trip.
 pub fn frames_and_answers(bytes: &[u8]) {

@@ -6,6 +6,7 @@ pub mod beside;
 pub mod bridge;
 pub mod byzantine;
 pub mod calls;
+pub mod canary;
 pub mod chain;
 pub mod collector;
 pub mod cycles;

@@ -5,6 +5,8 @@
 mod assets;
 #[path = "chain/association.rs"]
 mod association;
+#[path = "chain/channels.rs"]
+mod channels;
 #[path = "chain/equity.rs"]
 mod equity;
 #[path = "chain/explorer.rs"]
@@ -19,6 +21,8 @@ mod mall;
 mod payments;
 #[path = "chain/points.rs"]
 mod points;
+#[path = "chain/privacy.rs"]
+mod privacy;
 #[path = "chain/protocol.rs"]
 mod protocol;
 #[path = "chain/retail.rs"]

@@ -50,8 +50,69 @@ fn seeds(target: &str) -> Vec<Vec<u8>> {
         "ledger" => ledger(),
         "validator" => frames(),
         "rpc" => calls(),
+        "sealed" => sealed(),
+        "zero_knowledge" => zero_knowledge(),
         other => panic!("no seeds for {other}"),
     }
+}
+
+fn sealed() -> Vec<Vec<u8>> {
+    use wmall_client::{Keyring, ReaderId, ReaderKey, SealKeys};
+    let (reader, signer) = (ReaderKey::generate(), wmall_chain_api::KeyFile::of_seed([1; 32]));
+    vec![
+        SealKeys::new([[1; 32]]).seal(b"content").unwrap(),
+        Keyring::write(("bucket", 1), vec![reader.id()], &7u8, &signer).unwrap(),
+        ReaderId::encrypt(&[reader.id()], b"content").unwrap(),
+        reader.to_text().into(),
+        [&b"wmall credential 1\n"[..], &[0; 144]].concat(),
+        [&b"wmall disclosure 1\n"[..], &[40, 0, 0, 0], &[0; 50]].concat(),
+    ]
+}
+
+/// Returns actions with real proofs, which are bound to another transaction.
+fn zero_knowledge() -> Vec<Vec<u8>> {
+    use wmall_chain_runtime::{credentials, shielded};
+    use wmall_proofs::{amount, credential};
+    let (owner, opening) = (wmall_ledger::AccountId([1; 32]), amount::Opening { units: 5, seed: [1; 32] });
+    let moved = shielded::Move {
+        asset: wmall_ledger::AssetId(0),
+        spend: Vec::new(),
+        shield: 5,
+        outputs: vec![shielded::Output {
+            owner,
+            commitment: opening.commitment(),
+            for_owner: Vec::new(),
+            for_auditor: Vec::new(),
+        }],
+        unshield: 0,
+        offset: [0; 32],
+        auditor: None,
+        reference: String::new(),
+        proof: amount::prove(&[0; 32], &[opening], [0; 32]).unwrap(),
+    };
+    let (issuer, (secret, request)) =
+        (credential::IssuerKey::of_seed(&[1; 32]).unwrap(), credential::request().unwrap());
+    let (issuer_key, messages) = (issuer.public(), vec![Vec::new()]);
+    let signature = issuer.sign(&request, &[], &messages).unwrap();
+    let held = credential::Credential {
+        issuer_key: issuer.public(),
+        header: Vec::new(),
+        messages,
+        signature,
+        secret,
+    };
+    let ((pseudonym, proof), purpose) =
+        (held.show(&[0; 32], &[], &[0]).unwrap(), credentials::PurposeId { owner, name: "poll".into() });
+    let enrol = credentials::Enrol {
+        purpose,
+        issuer: owner,
+        issuer_key,
+        week: 0,
+        disclosed: Vec::new(),
+        pseudonym,
+        proof,
+    };
+    vec![shielded::Act::Move(moved).body().payload, credentials::Act::Enrol(enrol).body().payload]
 }
 
 /// Returns a genesis, and a transaction for each of its chain's modules.

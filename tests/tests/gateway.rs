@@ -6,6 +6,8 @@ mod clients;
 mod incidents;
 #[path = "gateway/limits.rs"]
 mod limits;
+#[path = "gateway/sealed.rs"]
+mod sealed;
 
 use std::process::Command;
 use std::time::Duration;

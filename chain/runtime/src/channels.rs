@@ -235,6 +235,8 @@ fn connect(context: &mut Context<'_, '_>, mut peer: Peer, side: Side) -> Result<
             context.set_terms(peer.asset, &AssetTerms { symbol, cap: None, freezable: false })?;
         }
     }
+    // A proof of absence shows a neighbouring entry. With these two, that is never an entry of another table.
+    (0..2).for_each(|id| context.put(&CLAIMED, &(context.chain.0.0, id), &()));
     all.push(peer.chain);
     context.put(&PEER_IDS, &(), &all);
     context.put(&PEERS, &peer.chain, &peer);

@@ -11,8 +11,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use wmall_ledger::json::{Base64, Decimal, Hexadecimal};
 use wmall_ledger::{
-    AccountId, AssetId, Body, Context, FROZEN, Fault, Position, Reader, StateError, Table, council, encode,
-    pot,
+    ASSET_TERMS, AccountId, AssetId, Body, Context, FROZEN, Fault, Position, Reader, StateError, Table,
+    council, encode, pot,
 };
 use wmall_proofs::Binding;
 use wmall_proofs::amount::{self, MAX_COMMITMENTS, RangeClaim};
@@ -191,7 +191,14 @@ fn enable(context: &mut Context<'_, '_>, asset: AssetId, auditor: Option<Account
     }
     auditor.map(|auditor| context.get(&READERS, &auditor).ok_or(NO_READER)).transpose()?;
     let at = Position(asset.0.into());
-    let total = context.get(&POOLS, &at).map_or(0, |pool| pool.total);
+    let (total, before) = context.get(&POOLS, &at).map_or((0, None), |pool| (pool.total, pool.auditor));
+    // An auditor that does not sign freezes every note, and the holders have not agreed to that.
+    let may_freeze = context.get(&ASSET_TERMS, &asset).is_some_and(|terms| terms.freezable);
+    require(
+        context,
+        total == 0 || before.is_some() || auditor.is_none() || may_freeze,
+        "an asset that cannot be frozen gets its first auditor only while the pool is empty",
+    )?;
     context.put(&POOLS, &at, &Pool { asset, auditor, total });
     Ok(())
 }

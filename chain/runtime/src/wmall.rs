@@ -35,8 +35,8 @@ pub(crate) const NOT_LISTED: Failure = Failure(1302);
 pub const NEEDS_PROPOSAL: u16 = 1600;
 
 /// The modules that have actions for the council.
-pub const DECIDING_MODULES: [&str; 7] =
-    ["council", "members", "reserve", "equity", "rewards", "market", "gov"];
+pub const DECIDING_MODULES: [&str; 9] =
+    ["council", "members", "reserve", "equity", "rewards", "market", "gov", "channels", "shielded"];
 
 /// The names of the modules' accounts.
 pub(crate) const UNRELEASED: &str = "unreleased";

@@ -396,7 +396,7 @@ impl Buckets {
     ) -> Result<Download, ArchiveError> {
         // Certificates and epoch records are not encrypted, so that a validator without keys can detect a fork.
         let download = match self.keys().filter(|_| !matches!(name.kind, Kind::Checkpoint | Kind::Epoch)) {
-            Some(keys) => within(self.store.get_sealed(name.file, range, keys.all().await?)).await?,
+            Some(keys) => keys.get(name.file, range).await?,
             None => within(self.store.get(&Source::File(name.file), range)).await?,
         };
         match download.length() {

@@ -4,10 +4,11 @@
 //! record to the first free name `keys/EPOCH-SLOT`, which retention then protects. Every validator seals with the first
 //! record that a member has signed, so all of them derive the same files.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::ops::Range;
 
 use wmall_archive::CHUNK_SIZE;
-use wmall_client::{Client, PutOptions, SealKeys, Source};
+use wmall_client::{Client, Download, PutOptions, SealKeys, Source};
 use wmall_ledger::{Genesis, decode};
 use wmall_proto::rpc::Condition;
 use wmall_proto::{BucketName, ErrorCode, FileId, ObjectName};
@@ -15,21 +16,25 @@ use wmall_rbft::{Epoch, PublicKey, Sequence};
 
 use super::calls::within;
 use super::error::ArchiveError;
-use crate::storage::key_records::{KeyRecords, Secrets};
+use crate::storage::key_records::KeyRecords;
 use crate::storage::ledger::Ledger;
 
 const PREFIX: &str = "keys/";
 const MAX_RECORD_BYTES: u64 = 1 << 20;
-const MAX_PAGES: usize = 100;
+/// Maximum number of keys of one epoch that are passed on, so that a hostile member cannot overfill a record.
+const MAX_KEYS_PER_EPOCH: usize = 4;
 
-/// The records in the store, by epoch and slot.
-type Listed = BTreeMap<(Epoch, u32), FileId>;
+/// The epoch and the slot of a record.
+type Place = (Epoch, u32);
+/// The records in the store.
+type Listed = BTreeMap<Place, FileId>;
+type Trusted = BTreeMap<Epoch, Vec<[u8; 32]>>;
 
-fn object((epoch, slot): (Epoch, u32)) -> String {
+fn object((epoch, slot): Place) -> String {
     format!("{PREFIX}{:020}-{slot:010}", epoch.0)
 }
 
-fn place_of(name: &str) -> Option<(Epoch, u32)> {
+fn place_of(name: &str) -> Option<Place> {
     let (epoch, slot) = name.strip_prefix(PREFIX)?.split_once('-')?;
     Some((Epoch(epoch.parse().ok()?), slot.parse().ok()?)).filter(|place| object(*place) == name)
 }
@@ -65,7 +70,7 @@ impl Keys<'_> {
     /// Lists the records, and reads the new ones.
     async fn list(&self) -> Result<Listed, ArchiveError> {
         let (mut listed, mut after) = (Listed::new(), None);
-        for _ in 0..MAX_PAGES {
+        loop {
             let (page, more) =
                 within(self.store.list(self.bucket.clone(), PREFIX.into(), after, 1000)).await?;
             after = page.last().map(|entry| entry.name.clone());
@@ -80,10 +85,9 @@ impl Keys<'_> {
                 listed.insert(place, file);
             }
             if !more {
-                break;
+                return Ok(listed);
             }
         }
-        Ok(listed)
     }
 
     /// Stores a record in its epoch's first free slot, unless another validator takes that slot first.
@@ -102,23 +106,49 @@ impl Keys<'_> {
         }
     }
 
-    /// Returns all keys that this validator can get, for decrypting.
-    pub(super) async fn all(&self) -> Result<SealKeys, ArchiveError> {
+    /// Starts to download and decrypt a file.
+    pub(super) async fn get(
+        &self,
+        file: FileId,
+        range: Option<Range<u64>>,
+    ) -> Result<Download, ArchiveError> {
         self.list().await?;
-        Some(self.records.all_keys()).filter(|keys| keys.count() > 0).ok_or(ArchiveError::NoKey(None))
+        let keys = Some(self.records.all_keys()).filter(|keys| keys.count() > 0);
+        let download =
+            within(self.store.get_sealed(file, range, keys.ok_or(ArchiveError::NoKey(None))?)).await?;
+        // While earlier keys are still to come, a file that none of the present ones opens may be a good one.
+        if !self.records.has_history() {
+            match within(download.range(0..1)?.next()).await {
+                Err(ArchiveError::Store(error)) if error.is_undecryptable() => {
+                    return Err(ArchiveError::NoKey(Some(Epoch(0))));
+                }
+                probe => drop(probe?),
+            }
+        }
+        Ok(download)
     }
 
     /// Returns the keys from the records that a member has signed, the preferred one of each epoch first.
-    fn trusted(&self, listed: &Listed, epochs: &Epochs) -> Secrets {
-        let (mut seen, mut secrets) = (BTreeSet::new(), Secrets::new());
+    fn trusted<'l>(
+        &self,
+        listed: impl IntoIterator<Item = (&'l Place, &'l FileId)>,
+        epochs: &Epochs,
+    ) -> Trusted {
+        let mut trusted = Trusted::new();
         for ((epoch, _), file) in listed {
             let record = self.records.get(file).filter(|record| record.epoch == *epoch);
             let record = record.filter(|record| epochs.members(*epoch).contains(&record.signer));
             // A member that is about to leave must not choose the key of a later epoch.
-            let own = record.into_iter().flat_map(|record| record.secrets).filter(|(of, _)| of <= epoch);
-            secrets.extend(own.filter(|secret| seen.insert(*secret)));
+            for (of, secret) in
+                record.into_iter().flat_map(|record| record.secrets).filter(|(of, _)| of <= epoch)
+            {
+                let keys = trusted.entry(of).or_default();
+                if keys.len() < MAX_KEYS_PER_EPOCH && !keys.contains(&secret) {
+                    keys.push(secret);
+                }
+            }
         }
-        secrets
+        trusted
     }
 
     /// Returns the key that seals a file whose last block is `height`, once the store has its record.
@@ -134,21 +164,26 @@ impl Keys<'_> {
         let (wanted, own) =
             (Epoch(epochs.ends.partition_point(|end| *end < height) as u64), self.records.own_key());
         let mut known = self.trusted(&listed, &epochs);
-        for epoch in (0..=wanted.0).map(Epoch) {
-            let (members, before) = (epochs.members(epoch), epochs.members(Epoch(epoch.0.saturating_sub(1))));
-            // Only a member of the epoch before has the earlier keys to pass on.
-            let may_create = members.contains(&own)
-                && (before.contains(&own) || !members.iter().any(|key| before.contains(key)));
-            if may_create && !known.iter().any(|(of, _)| *of >= epoch) {
-                self.put(&listed, epoch, &self.records.create(epoch, members, known)?).await?;
+        for epoch in (0..=wanted.0).map(Epoch).filter(|epoch| epochs.members(*epoch).contains(&own)) {
+            // A new member may have written an epoch's first record, without the earlier keys.
+            let is_incomplete = epoch == wanted && {
+                let passed = self.trusted(listed.range((epoch, 0)..=(epoch, u32::MAX)), &epochs);
+                known.range(..epoch).any(|(of, _)| !passed.contains_key(of))
+            };
+            if is_incomplete || !known.contains_key(&epoch) {
+                known.entry(epoch).or_insert_with(|| vec![wmall_runtime::random::bytes()]);
+                let secrets = known.range(..=epoch).flat_map(|(of, keys)| keys.iter().map(|key| (*of, *key)));
+                self.put(
+                    &listed,
+                    epoch,
+                    &self.records.create(epoch, epochs.members(epoch), &secrets.collect())?,
+                )
+                .await?;
                 listed = self.list().await?;
                 known = self.trusted(&listed, &epochs);
-                // The next record must pass this epoch's key on.
-                known.iter().find(|(of, _)| *of == epoch).ok_or(ArchiveError::NoKey(Some(epoch)))?;
             }
         }
-        let (_, secret) =
-            known.iter().find(|(of, _)| *of == wanted).ok_or(ArchiveError::NoKey(Some(wanted)))?;
-        Ok(SealKeys::new([*secret]))
+        let secret = known.get(&wanted).and_then(|keys| keys.first());
+        Ok(SealKeys::new([*secret.ok_or(ArchiveError::NoKey(Some(wanted)))?]))
     }
 }

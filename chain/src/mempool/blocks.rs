@@ -64,6 +64,7 @@ impl Mempool {
         };
         let free: Vec<(Lane, u64, u64)> = again.iter().filter_map(free).collect();
         let mut pool = self.pool();
+        pool.resume_proofs();
         lanes.iter().for_each(|(lane, next)| pool.advance(lane, *next));
         free.iter().for_each(|(lane, nonce, next)| pool.rewind_lane(lane, *nonce, *next));
         for SkippedTransaction { transaction, .. } in again.into_iter().filter(|passed| passed.is_early()) {

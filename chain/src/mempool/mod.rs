@@ -139,6 +139,9 @@ impl Mempool {
     /// Drops the transactions that expired before `cutoff`.
     pub(crate) fn expire(&self, cutoff: Time, now: Time) {
         let expired = self.pool().expire(cutoff);
+        if self.pool().has_ready() {
+            self.wake();
+        }
         expired.iter().for_each(|id| self.tracker().drop_void(id, now));
     }
 }

@@ -10,7 +10,8 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use wmall_ledger::{AccountId, Transaction, TransactionId, encode};
+use wmall_chain_runtime::Modules;
+use wmall_ledger::{AccountId, BLOCK_PROOF_WEIGHT, Runtime, Transaction, TransactionId, encode};
 use wmall_rbft::Time;
 
 use crate::storage::ledger::Lane;
@@ -24,6 +25,9 @@ pub(crate) struct Source(pub(crate) Option<Arc<str>>);
 pub(crate) const MAX_NONCES_AHEAD: u64 = 64;
 /// Maximum total size of the waiting transactions, in bytes.
 const MAX_POOL_BYTES: usize = 64 << 20;
+
+/// Weight of proofs after which the pool waits for the next block. Blocks would only skip the excess, again and again.
+const PROOF_WEIGHT_PER_BLOCK: u32 = BLOCK_PROOF_WEIGHT / 4;
 
 /// Why the pool rejected a transaction.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -94,14 +98,29 @@ pub(crate) struct Pool {
     /// Transactions that were removed because they expired or their nonce was used. The next [`Self::expire`]
     /// returns them.
     over: Vec<TransactionId>,
+    /// Weight of the proofs that were taken since the last block.
+    proof_weight: u32,
+    /// Lanes whose next transaction has a proof, and waits for the next block.
+    deferred: BTreeSet<Lane>,
 }
 
 impl Pool {
     /// Creates an empty pool for at most `max` transactions.
     pub(crate) fn new(max: usize) -> Self {
         let (sources, lanes) = (BTreeMap::new(), BTreeMap::new());
-        let (queue, gapped) = (VecDeque::new(), BTreeSet::new());
-        Self { max, count: 0, bytes: 0, sources, lanes, queue, gapped, over: Vec::new() }
+        let (queue, gapped, deferred) = (VecDeque::new(), BTreeSet::new(), BTreeSet::new());
+        Self {
+            max,
+            count: 0,
+            bytes: 0,
+            sources,
+            lanes,
+            queue,
+            gapped,
+            over: Vec::new(),
+            proof_weight: 0,
+            deferred,
+        }
     }
 
     /// Returns the number of waiting transactions and the capacity.
@@ -222,7 +241,7 @@ impl Pool {
         self.gapped.remove(&lane);
         let Some(waiting) = self.lanes.get_mut(&lane) else { return };
         let is_ready = waiting.transactions.contains_key(&waiting.next);
-        if is_ready && !waiting.queued {
+        if is_ready && !waiting.queued && !self.deferred.contains(&lane) {
             waiting.queued = true;
             self.queue.push_back(lane);
         } else if !is_ready && !waiting.transactions.is_empty() && !waiting.under_way.contains(&waiting.next)
@@ -314,6 +333,13 @@ impl Pool {
                     is_full = true;
                     break;
                 }
+                let weight = Modules.proof_weight(&entry.transaction.unsigned.body);
+                if weight > 0 && self.proof_weight >= PROOF_WEIGHT_PER_BLOCK {
+                    waiting.transactions.insert(waiting.next, entry);
+                    self.deferred.insert(lane);
+                    break;
+                }
+                self.proof_weight += weight;
                 let end = entry.transaction.unsigned.valid_until_ms;
                 let is_over = end < now.0;
                 if !is_over {
@@ -342,9 +368,17 @@ impl Pool {
         taken
     }
 
+    /// Lets further proofs be taken.
+    pub(crate) fn resume_proofs(&mut self) {
+        self.proof_weight = 0;
+        std::mem::take(&mut self.deferred).into_iter().for_each(|lane| self.enqueue(lane));
+    }
+
     /// Removes expired transactions, and rewinds a lane to the state's nonce if all it has in flight has
     /// expired. Returns every transaction that expired or lost its nonce since the last call.
     pub(crate) fn expire(&mut self, now: Time) -> Vec<TransactionId> {
+        // No block may follow, if the last batch was lost.
+        self.resume_proofs();
         let mut over = Vec::new();
         self.lanes.retain(|_, waiting| {
             let is_over = |_: &u64, entry: &mut Entry| entry.transaction.unsigned.valid_until_ms < now.0;

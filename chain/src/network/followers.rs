@@ -23,6 +23,7 @@ pub(crate) struct Followers {
     config: Mutex<FollowersConfig>,
     /// Whether RPC clients need access tokens, which relaying through a follower would bypass.
     has_rpc_tokens: bool,
+    is_channel: bool,
 }
 
 impl Followers {
@@ -33,7 +34,7 @@ impl Followers {
             open: config.open && !is_channel,
             ..config.clone()
         };
-        let followers = Arc::new(Self { config: Mutex::new(effective(config)), has_rpc_tokens });
+        let followers = Arc::new(Self { config: Mutex::new(effective(config)), has_rpc_tokens, is_channel });
         let changed = followers.clone();
         wmall_runtime::live::offer(
             "followers",
@@ -56,9 +57,8 @@ impl Followers {
     pub(super) fn access(&self, key: &PublicKey, handles: &NetworkHandles) -> Access {
         let is_listed = self.config.lock().unwrap_or_else(PoisonError::into_inner).allow.contains(&Hex(*key));
         match self.is_open() {
-            _ if is_listed || is_validator(key, handles) || is_of_member(key, handles) => {
-                Access::ReadAndRelay
-            }
+            _ if is_listed || is_validator(key, handles, self.is_channel) => Access::ReadAndRelay,
+            _ if !self.is_channel && is_of_member(key, handles) => Access::ReadAndRelay,
             true if self.has_rpc_tokens => Access::Read,
             true => Access::ReadAndRelay,
             false => Access::None,
@@ -74,8 +74,8 @@ fn is_of_member(key: &PublicKey, handles: &NetworkHandles) -> bool {
 /// Whether a key belongs to a validator of this epoch or the next one.
 ///
 /// A removed validator counts for one more window of blocks, so that it can learn of its removal and hand over
-/// its pending transactions.
-fn is_validator(key: &PublicKey, handles: &NetworkHandles) -> bool {
+/// its pending transactions. In a channel it counts only until its epoch has ended.
+fn is_validator(key: &PublicKey, handles: &NetworkHandles, is_channel: bool) -> bool {
     let sets = handles.rules.sets();
     let mut newest = sets.iter().collect::<Vec<_>>().into_iter().rev();
     if newest.next().is_some_and(|set| set.seat_of(key).is_some()) {
@@ -87,8 +87,9 @@ fn is_validator(key: &PublicKey, handles: &NetworkHandles) -> bool {
     let just_left = newest.next().filter(|set| set.seat_of(key).is_some()).is_some_and(|set| {
         let end =
             state.end_of(set.epoch()).ok().flatten().and_then(|bytes| wmall_ledger::decode(&bytes).ok());
-        end.is_none_or(|end: wmall_ledger::CertifiedCheckpoint| {
-            state.head().sequence < end.checkpoint.sequence.plus(handles.ledger.config.window())
+        end.is_none_or(|end: wmall_ledger::CertifiedCheckpoint| match is_channel {
+            true => !end.is_last_of_its_epoch(),
+            false => state.head().sequence < end.checkpoint.sequence.plus(handles.ledger.config.window()),
         })
     });
     is_next || just_left
@@ -105,7 +106,7 @@ mod tests {
         let (handles, validator) = (chain.parts_of(0).network(), chain.genesis.validators[1].key);
         let access = |open, has_rpc_tokens| {
             let config = Mutex::new(FollowersConfig { allow: vec![Hex([1; 32])], open });
-            let followers = Followers { config, has_rpc_tokens };
+            let followers = Followers { config, has_rpc_tokens, is_channel: false };
             assert_eq!(
                 [validator, [1; 32]].map(|key| followers.access(&key, &handles)),
                 [Access::ReadAndRelay; 2]

@@ -3,7 +3,7 @@
 //! A record is a [`Keyring`] whose version is an epoch and whose readers are that epoch's validators. It has the key of
 //! that epoch and those of all earlier ones, so a new member can read the history, and a former member nothing new.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Error};
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -101,18 +101,22 @@ impl KeyRecords {
     pub(crate) fn all_keys(&self) -> SealKeys {
         let known = self.known();
         let secrets = known.values().flatten().flat_map(|record| &record.secrets).map(|(_, secret)| *secret);
-        SealKeys::new(std::collections::BTreeSet::from_iter(secrets))
+        SealKeys::new(BTreeSet::from_iter(secrets))
     }
 
-    /// Returns a new record with a random key for `epoch`, after the `earlier` keys.
+    /// Whether an earlier member has passed on the keys from the first epoch on.
+    pub(crate) fn has_history(&self) -> bool {
+        self.known().values().flatten().flat_map(|record| &record.secrets).any(|(epoch, _)| epoch.0 == 0)
+    }
+
+    /// Returns a new record of `epoch`.
     pub(crate) fn create(
         &self,
         epoch: Epoch,
         members: &[PublicKey],
-        mut earlier: Secrets,
+        secrets: &Secrets,
     ) -> io::Result<Vec<u8>> {
-        earlier.push((epoch, wmall_runtime::random::bytes()));
         let readers = members.iter().filter_map(ReaderId::of_validator).collect();
-        Keyring::write((&self.subject, epoch.0), readers, &earlier, &self.key).map_err(Error::other)
+        Keyring::write((&self.subject, epoch.0), readers, secrets, &self.key).map_err(Error::other)
     }
 }

@@ -48,6 +48,22 @@ export type AssetsAct =
   | { burn: { asset: number; units: bigint } }
   | { schedule: { asset: number; to: string; units: bigint; at_ms: bigint } };
 export type AssetsAssetCreated = { asset: number };
+export type ChannelsPeer = { chain: Uint8Array; epoch: bigint; validators: Array<Uint8Array>; asset: number; is_voucher: boolean; locked: bigint };
+export type ChannelsTransfer = { id: bigint; peer: Uint8Array; from: string; to: string; units: bigint; is_return: boolean; deadline_ms: bigint };
+export type ChannelsSide =
+  | { lock: { asset: number } }
+  | { vouchers: { symbol: string; decimals: number } };
+export type ChannelsAct =
+  | { connect: { peer: Uint8Array; epoch: bigint; validators: Array<Uint8Array>; side: ChannelsSide } }
+  | { follow: { peer: Uint8Array; checkpoint: Uint8Array } }
+  | { send: { peer: Uint8Array; to: string; units: bigint; timeout_ms: bigint; reference: string } }
+  | { claim: { peer: Uint8Array; id: bigint; proof: Uint8Array } }
+  | { settle: { id: bigint; proof: Uint8Array } };
+export type ChannelsEvent =
+  | { sent: ChannelsTransfer }
+  | { claimed: ChannelsTransfer }
+  | { delivered: ChannelsTransfer }
+  | { refunded: ChannelsTransfer };
 export type CouncilReady = { key: Uint8Array; epoch: bigint; address: string; signature: Uint8Array };
 export type CouncilSupport = { key: Uint8Array; newest: number; signature: Uint8Array };
 export type CouncilAct =
@@ -57,6 +73,24 @@ export type CouncilAct =
   | { module_parameters: Array<[string, bigint]> }
   | { permit: { account: string; permitted: boolean } }
   | { spend_fees: { asset: number; to: string; units: bigint } };
+export type CredentialsIssuer = { key: Uint8Array; attributes: Array<string> };
+export type CredentialsWeeklyCertificate = { holder: string; week: bigint; values: Array<string>; signature: Uint8Array };
+export type CredentialsAllowance = { asset: number; units: bigint; budget: bigint };
+export type CredentialsPurposeTerms = { issuer: string; requires: Array<string | null>; until_ms: bigint; options: Array<string>; allowance: CredentialsAllowance | null };
+export type CredentialsPurposeId = { owner: string; name: string };
+export type CredentialsEnrol = { purpose: CredentialsPurposeId; issuer: string; issuer_key: Uint8Array; week: bigint; disclosed: Array<string | null>; pseudonym: Uint8Array; proof: Uint8Array };
+export type CredentialsAct =
+  | { found: CredentialsIssuer }
+  | { apply: { issuer: string; request: Uint8Array; backup: Uint8Array } }
+  | { certify: { certificates: Array<CredentialsWeeklyCertificate> } }
+  | { open: { name: string; terms: CredentialsPurposeTerms } }
+  | { enrol: CredentialsEnrol }
+  | { pay: { purpose: CredentialsPurposeId; asset: number; units: bigint; reference: string } }
+  | { vote: { purpose: CredentialsPurposeId; option: number } };
+export type CredentialsEvent =
+  | { paid: { pseudonym: Uint8Array } };
+export type CredentialsHolder = { issuer: string; account: string; request: Uint8Array; backup: Uint8Array; certificates: Array<CredentialsWeeklyCertificate> };
+export type CredentialsPurpose = { terms: CredentialsPurposeTerms; enrolled: bigint; votes: Array<bigint> };
 export type DutiesAct =
   | { address: string }
   | { rejoin: { nonce: bigint } }
@@ -274,6 +308,14 @@ export type PointsEvent =
 export type PointsProgram = { merchant: string; asset: number; decimals: number; fingerprint: Uint8Array; held: bigint; debt: bigint };
 export type PointsCard = { balance: bigint; debt: bigint; account: string | null; forwarded: bigint; offered: string | null };
 export type PointsRecorded = { content: Uint8Array; transaction: string; height: bigint; customer: PointsCustomer; reversible: bigint | null };
+export type PrivateCollection = { number: number; owner: string; bucket: string; members: Array<string> };
+export type PrivatePrivateRecord = { collection: string; id: Uint8Array; author: string; time_ms: bigint; purged_ms: bigint | null };
+export type PrivateAct =
+  | { register: { key: Uint8Array } }
+  | { create: { collection: string; bucket: string } }
+  | { set_member: { collection: string; account: string; is_member: boolean } }
+  | { commit: { collection: string; id: Uint8Array } }
+  | { purge: { collection: string; id: Uint8Array } };
 export type RecordsRecord = { topic: string; data: Uint8Array };
 export type RecordsRecorded = { transaction: string };
 export type ReserveListing = { merchant: string; asset: number; ceiling: bigint; haircut_bps: number; points: bigint; minted: bigint };
@@ -328,6 +370,13 @@ export type SettlementPeriod = { merchant: string; name: string; number: number;
 export type SettlementDeposit = { required: bigint; cover_by_ms: bigint | null; withheld: bigint; volumes: Array<bigint>; fee_remainder: bigint; open: SettlementPeriod };
 export type SettlementRuling = { arbiter: string; refund: bigint; reason: string };
 export type SettlementStatement = { period: SettlementPeriod; hash: Uint8Array; pay_at_ms: bigint; dispute: string | null; ruling: SettlementRuling | null; paid: bigint | null };
+export type ShieldedPool = { asset: number; auditor: string | null; total: bigint };
+export type ShieldedOutput = { owner: string; commitment: Uint8Array; for_owner: Uint8Array; for_auditor: Uint8Array };
+export type ShieldedHiddenNote = { id: bigint; asset: number; from: string; output: ShieldedOutput };
+export type ShieldedMove = { asset: number; spend: Array<bigint>; shield: bigint; outputs: Array<ShieldedOutput>; unshield: bigint; offset: Uint8Array; auditor: string | null; reference: string; proof: Uint8Array };
+export type ShieldedAct =
+  | { enable: { asset: number; auditor: string | null } }
+  | { move: ShieldedMove };
 export type Action =
   | { assets: AssetsAct }
   | { records: RecordsRecord }
@@ -345,7 +394,11 @@ export type Action =
   | { rewards: RewardsAct }
   | { market: MarketAct }
   | { gov: GovAct }
-  | { mall: MallAct };
+  | { mall: MallAct }
+  | { channels: ChannelsAct }
+  | { private: PrivateAct }
+  | { credentials: CredentialsAct }
+  | { shielded: ShieldedAct };
 export type DecodedEvent =
   | { ledger: LedgerEvent }
   | { assets: AssetsAssetCreated }
@@ -358,7 +411,9 @@ export type DecodedEvent =
   | { exchange: ExchangeEvent }
   | { settlement: SettlementEvent }
   | { gov: GovEvent }
-  | { mall: MallEvent };
+  | { mall: MallEvent }
+  | { channels: ChannelsEvent }
+  | { credentials: CredentialsEvent };
 
 export interface Types {
   Body: Body;
@@ -391,9 +446,24 @@ export interface Types {
   Hold: Hold;
   AssetsAct: AssetsAct;
   AssetsAssetCreated: AssetsAssetCreated;
+  ChannelsPeer: ChannelsPeer;
+  ChannelsTransfer: ChannelsTransfer;
+  ChannelsSide: ChannelsSide;
+  ChannelsAct: ChannelsAct;
+  ChannelsEvent: ChannelsEvent;
   CouncilReady: CouncilReady;
   CouncilSupport: CouncilSupport;
   CouncilAct: CouncilAct;
+  CredentialsIssuer: CredentialsIssuer;
+  CredentialsWeeklyCertificate: CredentialsWeeklyCertificate;
+  CredentialsAllowance: CredentialsAllowance;
+  CredentialsPurposeTerms: CredentialsPurposeTerms;
+  CredentialsPurposeId: CredentialsPurposeId;
+  CredentialsEnrol: CredentialsEnrol;
+  CredentialsAct: CredentialsAct;
+  CredentialsEvent: CredentialsEvent;
+  CredentialsHolder: CredentialsHolder;
+  CredentialsPurpose: CredentialsPurpose;
   DutiesAct: DutiesAct;
   DutiesEquivocation: DutiesEquivocation;
   EquityIncome: EquityIncome;
@@ -475,6 +545,9 @@ export interface Types {
   PointsProgram: PointsProgram;
   PointsCard: PointsCard;
   PointsRecorded: PointsRecorded;
+  PrivateCollection: PrivateCollection;
+  PrivatePrivateRecord: PrivatePrivateRecord;
+  PrivateAct: PrivateAct;
   RecordsRecord: RecordsRecord;
   RecordsRecorded: RecordsRecorded;
   ReserveListing: ReserveListing;
@@ -496,6 +569,11 @@ export interface Types {
   SettlementDeposit: SettlementDeposit;
   SettlementRuling: SettlementRuling;
   SettlementStatement: SettlementStatement;
+  ShieldedPool: ShieldedPool;
+  ShieldedOutput: ShieldedOutput;
+  ShieldedHiddenNote: ShieldedHiddenNote;
+  ShieldedMove: ShieldedMove;
+  ShieldedAct: ShieldedAct;
 }
 
 /** The key and the value of each table. */
@@ -507,6 +585,12 @@ export interface Tables {
   "ledger.frozen": [[number, Uint8Array], null];
   "ledger.holds": [bigint, Hold];
   "ledger.permits": [string, null];
+  "channels.peers": [Uint8Array, ChannelsPeer];
+  "channels.outbox": [bigint, ChannelsTransfer];
+  "channels.claimed": [[Uint8Array, bigint], null];
+  "credentials.issuers": [string, CredentialsIssuer];
+  "credentials.holders": [bigint, CredentialsHolder];
+  "credentials.purposes": [CredentialsPurposeId, CredentialsPurpose];
   "equity.income": [null, EquityIncome];
   "equity.grants": [null, Array<EquityGrant>];
   "exchange.rates": [string, ExchangeRate];
@@ -535,6 +619,9 @@ export interface Tables {
   "points.merchants": [bigint, string];
   "points.cards": [bigint, PointsCard];
   "points.entries": [[string, string], PointsRecorded];
+  "private.readers": [string, Uint8Array];
+  "private.collections": [string, PrivateCollection];
+  "private.records": [bigint, PrivatePrivateRecord];
   "reserve.basket": [bigint, ReserveListing];
   "reserve.gateways": [bigint, ReserveGateway];
   "rewards.budget": [null, RewardsBudget];
@@ -546,6 +633,8 @@ export interface Tables {
   "rewards.node-rewards": [bigint, Array<RewardsNodeReward>];
   "settlement.deposits": [bigint, SettlementDeposit];
   "settlement.statements": [bigint, SettlementStatement];
+  "shielded.pools": [bigint, ShieldedPool];
+  "shielded.notes": [bigint, ShieldedHiddenNote];
   "equity.wmall": [null, number];
   "equity.listed": [null, bigint];
   "gov.handed-over": [null, bigint];
@@ -613,6 +702,25 @@ export const LAYOUTS: Record<string, Layout> = {
         "schedule": ["struct", {"asset": "u32", "to": "account", "units": "u64", "at_ms": "u64"}],
     }],
     "AssetsAssetCreated": ["struct", {"asset": "u32"}],
+    "ChannelsPeer": ["struct", {"chain": ["fixed", 32], "epoch": "u64", "validators": ["list", ["fixed", 32]], "asset": "u32", "is_voucher": "bool", "locked": "u64"}],
+    "ChannelsTransfer": ["struct", {"id": "u64", "peer": ["fixed", 32], "from": "account", "to": "account", "units": "u64", "is_return": "bool", "deadline_ms": "u64"}],
+    "ChannelsSide": ["enum", {
+        "lock": ["struct", {"asset": "u32"}],
+        "vouchers": ["struct", {"symbol": "string", "decimals": "u8"}],
+    }],
+    "ChannelsAct": ["enum", {
+        "connect": ["struct", {"peer": ["fixed", 32], "epoch": "u64", "validators": ["list", ["fixed", 32]], "side": "ChannelsSide"}],
+        "follow": ["struct", {"peer": ["fixed", 32], "checkpoint": "bytes"}],
+        "send": ["struct", {"peer": ["fixed", 32], "to": "account", "units": "u64", "timeout_ms": "u64", "reference": "string"}],
+        "claim": ["struct", {"peer": ["fixed", 32], "id": "u64", "proof": "bytes"}],
+        "settle": ["struct", {"id": "u64", "proof": "bytes"}],
+    }],
+    "ChannelsEvent": ["enum", {
+        "sent": "ChannelsTransfer",
+        "claimed": "ChannelsTransfer",
+        "delivered": "ChannelsTransfer",
+        "refunded": "ChannelsTransfer",
+    }],
     "CouncilReady": ["struct", {"key": ["fixed", 32], "epoch": "u64", "address": "string", "signature": ["fixed", 64]}],
     "CouncilSupport": ["struct", {"key": ["fixed", 32], "newest": "u16", "signature": ["fixed", 64]}],
     "CouncilAct": ["enum", {
@@ -623,6 +731,26 @@ export const LAYOUTS: Record<string, Layout> = {
         "permit": ["struct", {"account": "account", "permitted": "bool"}],
         "spend_fees": ["struct", {"asset": "u32", "to": "account", "units": "u64"}],
     }],
+    "CredentialsIssuer": ["struct", {"key": "bytes", "attributes": ["list", "string"]}],
+    "CredentialsWeeklyCertificate": ["struct", {"holder": "account", "week": "u64", "values": ["list", "string"], "signature": "bytes"}],
+    "CredentialsAllowance": ["struct", {"asset": "u32", "units": "u64", "budget": "u64"}],
+    "CredentialsPurposeTerms": ["struct", {"issuer": "account", "requires": ["list", ["option", "string"]], "until_ms": "u64", "options": ["list", "string"], "allowance": ["option", "CredentialsAllowance"]}],
+    "CredentialsPurposeId": ["struct", {"owner": "account", "name": "string"}],
+    "CredentialsEnrol": ["struct", {"purpose": "CredentialsPurposeId", "issuer": "account", "issuer_key": "bytes", "week": "u64", "disclosed": ["list", ["option", "string"]], "pseudonym": "bytes", "proof": "bytes"}],
+    "CredentialsAct": ["enum", {
+        "found": "CredentialsIssuer",
+        "apply": ["struct", {"issuer": "account", "request": "bytes", "backup": "bytes"}],
+        "certify": ["struct", {"certificates": ["list", "CredentialsWeeklyCertificate"]}],
+        "open": ["struct", {"name": "string", "terms": "CredentialsPurposeTerms"}],
+        "enrol": "CredentialsEnrol",
+        "pay": ["struct", {"purpose": "CredentialsPurposeId", "asset": "u32", "units": "u64", "reference": "string"}],
+        "vote": ["struct", {"purpose": "CredentialsPurposeId", "option": "u8"}],
+    }],
+    "CredentialsEvent": ["enum", {
+        "paid": ["struct", {"pseudonym": "bytes"}],
+    }],
+    "CredentialsHolder": ["struct", {"issuer": "account", "account": "account", "request": "bytes", "backup": "bytes", "certificates": ["list", "CredentialsWeeklyCertificate"]}],
+    "CredentialsPurpose": ["struct", {"terms": "CredentialsPurposeTerms", "enrolled": "u64", "votes": ["list", "u64"]}],
     "DutiesAct": ["enum", {
         "address": "string",
         "rejoin": ["struct", {"nonce": "u64"}],
@@ -871,6 +999,15 @@ export const LAYOUTS: Record<string, Layout> = {
     "PointsProgram": ["struct", {"merchant": "account", "asset": "u32", "decimals": "u8", "fingerprint": ["fixed", 32], "held": "u64", "debt": "u64"}],
     "PointsCard": ["struct", {"balance": "u64", "debt": "u64", "account": ["option", "account"], "forwarded": "u64", "offered": ["option", "account"]}],
     "PointsRecorded": ["struct", {"content": ["fixed", 32], "transaction": "id", "height": "u64", "customer": "PointsCustomer", "reversible": ["option", "u64"]}],
+    "PrivateCollection": ["struct", {"number": "u32", "owner": "account", "bucket": "string", "members": ["list", "account"]}],
+    "PrivatePrivateRecord": ["struct", {"collection": "string", "id": ["fixed", 32], "author": "account", "time_ms": "u64", "purged_ms": ["option", "u64"]}],
+    "PrivateAct": ["enum", {
+        "register": ["struct", {"key": ["fixed", 32]}],
+        "create": ["struct", {"collection": "string", "bucket": "string"}],
+        "set_member": ["struct", {"collection": "string", "account": "account", "is_member": "bool"}],
+        "commit": ["struct", {"collection": "string", "id": ["fixed", 32]}],
+        "purge": ["struct", {"collection": "string", "id": ["fixed", 32]}],
+    }],
     "RecordsRecord": ["struct", {"topic": "string", "data": "bytes"}],
     "RecordsRecorded": ["struct", {"transaction": "id"}],
     "ReserveListing": ["struct", {"merchant": "account", "asset": "u32", "ceiling": "u64", "haircut_bps": "u16", "points": "u64", "minted": "u64"}],
@@ -930,6 +1067,14 @@ export const LAYOUTS: Record<string, Layout> = {
     "SettlementDeposit": ["struct", {"required": "u64", "cover_by_ms": ["option", "u64"], "withheld": "u64", "volumes": ["array", "u64", 3], "fee_remainder": "u64", "open": "SettlementPeriod"}],
     "SettlementRuling": ["struct", {"arbiter": "account", "refund": "u64", "reason": "string"}],
     "SettlementStatement": ["struct", {"period": "SettlementPeriod", "hash": ["fixed", 32], "pay_at_ms": "u64", "dispute": ["option", "string"], "ruling": ["option", "SettlementRuling"], "paid": ["option", "u64"]}],
+    "ShieldedPool": ["struct", {"asset": "u32", "auditor": ["option", "account"], "total": "u64"}],
+    "ShieldedOutput": ["struct", {"owner": "account", "commitment": ["fixed", 32], "for_owner": "bytes", "for_auditor": "bytes"}],
+    "ShieldedHiddenNote": ["struct", {"id": "u64", "asset": "u32", "from": "account", "output": "ShieldedOutput"}],
+    "ShieldedMove": ["struct", {"asset": "u32", "spend": ["list", "u64"], "shield": "u64", "outputs": ["list", "ShieldedOutput"], "unshield": "u64", "offset": ["fixed", 32], "auditor": ["option", "account"], "reference": "string", "proof": "bytes"}],
+    "ShieldedAct": ["enum", {
+        "enable": ["struct", {"asset": "u32", "auditor": ["option", "account"]}],
+        "move": "ShieldedMove",
+    }],
 };
 
 /** The number of each module, and the layouts of its actions and events. */
@@ -952,6 +1097,10 @@ export const MODULES: Record<string, [number, Layout, Layout]> = {
     "market": [15, "MarketAct", "unit"],
     "gov": [16, "GovAct", "GovEvent"],
     "mall": [17, "MallAct", "MallEvent"],
+    "channels": [18, "ChannelsAct", "ChannelsEvent"],
+    "private": [19, "PrivateAct", "unit"],
+    "credentials": [20, "CredentialsAct", "CredentialsEvent"],
+    "shielded": [21, "ShieldedAct", "unit"],
 };
 
 /** The module and name of each table, and the layouts of its keys and values. */
@@ -963,6 +1112,12 @@ export const TABLES: Record<keyof Tables, [number, string, Layout, Layout]> = {
     "ledger.frozen": [0, "frozen", ["tuple", ["u32", ["fixed", 16]]], "unit"],
     "ledger.holds": [0, "holds", "position", "Hold"],
     "ledger.permits": [0, "permits", "account", "unit"],
+    "channels.peers": [18, "peers", ["fixed", 32], "ChannelsPeer"],
+    "channels.outbox": [18, "outbox", "position", "ChannelsTransfer"],
+    "channels.claimed": [18, "claimed", ["tuple", [["fixed", 32], "u64"]], "unit"],
+    "credentials.issuers": [20, "issuers", "account", "CredentialsIssuer"],
+    "credentials.holders": [20, "holders", "position", "CredentialsHolder"],
+    "credentials.purposes": [20, "purposes", "CredentialsPurposeId", "CredentialsPurpose"],
     "equity.income": [13, "income", "unit", "EquityIncome"],
     "equity.grants": [13, "grants", "unit", ["list", "EquityGrant"]],
     "exchange.rates": [11, "rates", "account", "ExchangeRate"],
@@ -991,6 +1146,9 @@ export const TABLES: Record<keyof Tables, [number, string, Layout, Layout]> = {
     "points.merchants": [9, "merchants", "position", "account"],
     "points.cards": [9, "cards", "position", "PointsCard"],
     "points.entries": [9, "entries", ["tuple", ["account", "string"]], "PointsRecorded"],
+    "private.readers": [19, "readers", "account", ["fixed", 32]],
+    "private.collections": [19, "collections", "string", "PrivateCollection"],
+    "private.records": [19, "records", "position", "PrivatePrivateRecord"],
     "reserve.basket": [10, "basket", "position", "ReserveListing"],
     "reserve.gateways": [10, "gateways", "position", "ReserveGateway"],
     "rewards.budget": [14, "budget", "unit", "RewardsBudget"],
@@ -1002,6 +1160,8 @@ export const TABLES: Record<keyof Tables, [number, string, Layout, Layout]> = {
     "rewards.node-rewards": [14, "node-rewards", "position", ["list", "RewardsNodeReward"]],
     "settlement.deposits": [12, "deposits", "position", "SettlementDeposit"],
     "settlement.statements": [12, "statements", "position", "SettlementStatement"],
+    "shielded.pools": [21, "pools", "position", "ShieldedPool"],
+    "shielded.notes": [21, "notes", "position", "ShieldedHiddenNote"],
     "equity.wmall": [13, "wmall", "unit", "u32"],
     "equity.listed": [13, "listed", "unit", "u64"],
     "gov.handed-over": [16, "handed-over", "unit", "u64"],
@@ -1019,6 +1179,7 @@ export const RESULT_CODES: Partial<Record<number, [string, string]>> = {
     8: ["no_effect", "there is no such hold; it may have been captured or voided, or have expired"],
     9: ["no_effect", "a symbol has 2 to 12 capital letters and digits, and starts with a letter"],
     10: ["no_effect", "another asset has this symbol"],
+    11: ["no_effect", "the proof is invalid, or was made for another transaction"],
     16: ["no_effect", "the chain has no such module"],
     17: ["no_effect", "the payload is malformed"],
     18: ["no_effect", "a value is zero, empty or out of range"],
@@ -1117,4 +1278,26 @@ export const RESULT_CODES: Partial<Record<number, [string, string]>> = {
     1712: ["no_effect", "the bid is too low"],
     1713: ["no_effect", "no finished report with a large enough group ends at this time"],
     1714: ["no_effect", "another product of the shop has this SKU; delist it first"],
+    1800: ["no_effect", "the council has not connected that chain (`wmall bridge connect`)"],
+    1801: ["no_effect", "the other chain's validators have not certified this"],
+    1802: ["no_effect", "the transfer has already been claimed or settled"],
+    1803: ["no_effect", "the transfer's deadline has passed, so it can only be refunded"],
+    1804: ["no_effect", "the transfer can still be claimed"],
+    1805: ["no_effect", "the other chain would take more than is locked for it"],
+    1900: ["no_effect", "the account has no reader key; it must run `wmall private register` first"],
+    1901: ["no_effect", "there is no such collection or record"],
+    1902: ["no_effect", "only a member can add a record, its author or the owner purge it, and the owner choose members"],
+    1903: ["no_effect", "another collection has this name, or another record this id"],
+    2000: ["no_effect", "the account is not an issuer of credentials"],
+    2001: ["no_effect", "the issuer, application or purpose exists, and cannot be replaced"],
+    2002: ["no_effect", "the holder has not applied to this issuer (`wmall credential apply`)"],
+    2003: ["no_effect", "the purpose does not exist, or has closed"],
+    2004: ["no_effect", "the credential is for another week, issuer or attribute than the purpose requires"],
+    2005: ["no_effect", "the account is not this week's session of a pseudonym (`wmall credential enrol`)"],
+    2006: ["no_effect", "this pseudonym has already voted"],
+    2100: ["no_effect", "the asset's issuer has not allowed hidden amounts (`wmall hidden enable`)"],
+    2101: ["no_effect", "a note is already spent, or is not the sender's"],
+    2102: ["no_effect", "the inputs and the outputs do not add up"],
+    2103: ["no_effect", "the asset's auditor must sign too"],
+    2104: ["no_effect", "the pool holds less than would be taken out"],
 };

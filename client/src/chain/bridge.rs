@@ -6,10 +6,12 @@ use serde_json::json;
 use wmall_base::clock::now_ms;
 use wmall_chain_api::KeyFile;
 use wmall_chain_runtime::channels::{Act, CLAIMED, OUTBOX, PEERS, Peer, Side, Transfer};
-use wmall_ledger::{Body, CertifiedCheckpoint, KeyProof, Position, encode};
+use wmall_chain_runtime::explain;
+use wmall_ledger::{Body, CertifiedCheckpoint, Key, Position, encode};
 
 use super::ChainClient;
 use super::error::ChainError;
+use super::tables::ProvenEntry;
 
 /// Maximum number of unsettled transfers that are listed.
 const MAX_TRANSFERS: usize = 65_536;
@@ -82,15 +84,16 @@ impl ChainClient {
             return Ok(());
         }
         let ((certified, _), _) = peer.newest_entry(&PEERS.key(&[0; 32])).await?;
-        self.follow_to(peer, key, &certified).await
+        self.follow_to(peer, key, &certified).await.map(drop)
     }
 
+    /// Follows `peer` to the epoch of a checkpoint. Returns false if this chain is already beyond that epoch.
     async fn follow_to(
         &self,
         peer: &Self,
         key: &KeyFile,
         certified: &CertifiedCheckpoint,
-    ) -> Result<(), ChainError> {
+    ) -> Result<bool, ChainError> {
         let (id, epoch) = (peer.genesis.id().0.0, certified.checkpoint.epoch.0);
         let known = self.peer(&id).await?.epoch;
         let (_, ends) = peer.light_at(&peer.any().await?, epoch).await?;
@@ -98,7 +101,28 @@ impl ChainClient {
             // This fails if another relay was faster. Any other failure shows in the next step.
             self.act(key, Act::Follow { peer: id, checkpoint: encode(end) }.body()).await?;
         }
-        Ok(())
+        Ok(known <= epoch)
+    }
+
+    /// Makes this chain certify a new block, with a transaction that has no effect.
+    async fn advance(&self, key: &KeyFile) -> Result<(), ChainError> {
+        self.act(key, Act::Follow { peer: [0; 32], checkpoint: Vec::new() }.body()).await.map(drop)
+    }
+
+    /// Returns a proof of an entry of this chain that `verifier` accepts.
+    async fn entry_for(
+        &self,
+        verifier: &Self,
+        key: &KeyFile,
+        entry: &Key,
+    ) -> Result<ProvenEntry, ChainError> {
+        let proven = self.newest_entry(entry).await?;
+        if verifier.follow_to(self, key, &proven.0.0).await? {
+            return Ok(proven);
+        }
+        // The verifier has the end of an epoch, and this chain has been idle since.
+        self.advance(key).await?;
+        self.newest_entry(entry).await
     }
 
     /// Claims a transfer of this chain on `peer`, and settles it here. `key` pays the fees on both chains. This is safe
@@ -115,32 +139,26 @@ impl ChainClient {
     ) -> Result<Relayed, ChainError> {
         let (own, id) = (self.genesis.id().0.0, transfer.id);
         let (sent, claim) = (OUTBOX.key(&Position(id.into())), CLAIMED.key(&(own, id)));
-        let is_settleable =
-            |((certified, _), claimed): &((CertifiedCheckpoint, KeyProof), Option<Vec<u8>>)| {
-                claimed.is_some() || certified.checkpoint.time.0 > transfer.deadline_ms
-            };
-        let (mut outcome, mut code) = (peer.newest_entry(&claim).await.ok().filter(is_settleable), 0);
-        if outcome.is_none() {
-            let (proof, _) = self.newest_entry(&sent).await?;
-            // A late claim fails, but makes the block that proves that the deadline has passed.
-            if now_ms() <= transfer.deadline_ms {
-                peer.follow_to(self, key, &proof.0).await?;
-            }
-            code =
-                peer.act(key, Act::Claim { peer: own, id, proof: encode(&proof) }.body()).await?.receipt.code;
-            outcome = Some(peer.newest_entry(&claim).await?).filter(is_settleable);
-        }
-        let failed = |step: &str, code| {
-            ChainError::Refused(format!(
-                "cannot {step} transfer {id}: {}",
-                wmall_chain_runtime::explain(code)
-            ))
+        let is_settleable = |((certified, _), claimed): &ProvenEntry| {
+            claimed.is_some() || certified.checkpoint.time.0 > transfer.deadline_ms
         };
-        let (proof, claimed) = outcome.ok_or_else(|| failed("claim", code))?;
-        self.follow_to(peer, key, &proof.0).await?;
+        let mut obstacle = "no certified block has it yet".into();
+        if !peer.newest_entry(&claim).await.is_ok_and(|entry| is_settleable(&entry)) {
+            if now_ms() > transfer.deadline_ms {
+                // Only a block after the deadline proves that the transfer has expired.
+                peer.advance(key).await?;
+            } else if let (proof, Some(_)) = self.entry_for(peer, key, &sent).await? {
+                let claimed =
+                    peer.act(key, Act::Claim { peer: own, id, proof: encode(&proof) }.body()).await?;
+                obstacle = explain(claimed.receipt.code);
+            }
+        }
+        let failed = |step: &str, why| ChainError::Refused(format!("cannot {step} transfer {id}: {why}"));
+        let outcome = Some(peer.entry_for(self, key, &claim).await?).filter(is_settleable);
+        let (proof, claimed) = outcome.ok_or_else(|| failed("claim", obstacle))?;
         let code = self.act(key, Act::Settle { id, proof: encode(&proof) }.body()).await?.receipt.code;
         if code != 0 && self.newest_entry(&sent).await?.1.is_some() {
-            return Err(failed("settle", code));
+            return Err(failed("settle", explain(code)));
         }
         Ok(if claimed.is_some() { Relayed::Delivered } else { Relayed::Refunded })
     }

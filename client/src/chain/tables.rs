@@ -1,6 +1,7 @@
 //! Reads the modules' state: proven table entries, assets, references and holds, and unverified queries.
 
 use bincode::{Decode, Encode};
+use futures_util::future::join_all;
 use serde_json::Value;
 use wmall_chain_api::{ChainApiClient, Hex, ModuleParameterView};
 use wmall_chain_runtime::issuers::AssetInfo;
@@ -9,9 +10,14 @@ use wmall_ledger::{
     ASSET_TERMS, AccountId, AssetId, CertifiedCheckpoint, HOLDS, HoldTerms, Key, KeyProof, Position, SYMBOLS,
     Table, TableKey, asset_key, decode,
 };
+use wmall_proto::Address;
 
 use super::ChainClient;
+use super::dial::QUICK_CALL_TIMEOUT;
 use super::error::{ChainError, failed};
+
+/// The proof of a state key, and the value that it proves.
+pub(super) type ProvenEntry = ((CertifiedCheckpoint, KeyProof), Option<Vec<u8>>);
 
 impl ChainClient {
     /// Returns an entry of a module's table, proven, or `None` if it is proven to be absent. The state is that of a
@@ -53,17 +59,22 @@ impl ChainClient {
         self.statuses().await.into_iter().filter_map(|(_, status)| Some(status.ok()?.final_height)).max()
     }
 
-    /// Returns the proof of a state key from the validator that is furthest ahead, and the proven value.
-    pub(super) async fn newest_entry(
-        &self,
-        key: &Key,
-    ) -> Result<((CertifiedCheckpoint, KeyProof), Option<Vec<u8>>), ChainError> {
+    /// Returns the proof of a state key with the highest certified checkpoint that any validator gives.
+    pub(super) async fn newest_entry(&self, key: &Key) -> Result<ProvenEntry, ChainError> {
         let request = |client: jsonrpsee_ws_client::WsClient| async move {
             let view = client.state_proof(Hex(*key)).await.map_err(failed)?;
             let (value, _) = self.entry_of(&client, &view, key).await?;
             Ok(((decode(&view.checkpoint.0)?, decode(&view.proof.0)?), value))
         };
-        self.inquire(self.final_up_to(self.newest_final().await.unwrap_or(0)).await?, request).await
+        let of = async |validator: &Address| -> Option<ProvenEntry> {
+            let (client, _) = self.dial_witness(validator, QUICK_CALL_TIMEOUT).await.ok()?;
+            tokio::time::timeout(QUICK_CALL_TIMEOUT, request(client)).await.ok()?.ok()
+        };
+        let all = join_all(self.validators.iter().map(of)).await.into_iter().flatten();
+        match all.max_by_key(|((certified, _), _)| certified.checkpoint.sequence) {
+            Some(newest) => Ok(newest),
+            None => self.inquire(self.any().await?, request).await,
+        }
     }
 
     /// Like [`Self::table_entry`], for an entry that changes: it is read from the validator that is furthest ahead.
@@ -78,8 +89,8 @@ impl ChainClient {
     ) -> Result<Option<V>, ChainError> {
         match self.newest_entry(&table.key(key)).await {
             Ok((_, value)) => Ok(value.map(|value| decode(&value)).transpose()?),
-            // The chain may have no checkpoint yet.
-            Err(_) => self.table_entry(table, key).await,
+            Err(why) if self.has_no_checkpoint(&why).await => self.table_entry(table, key).await,
+            Err(why) => Err(why),
         }
     }
 

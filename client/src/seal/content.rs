@@ -357,6 +357,9 @@ mod tests {
     #[test]
     fn the_format_is_stable() {
         let stored = SealKeys::new([[1; 32]]).seal(b"wmall").unwrap();
-        assert_eq!(wmall_proto::ids::to_hex(&stored), "GOLDEN");
+        assert_eq!(
+            wmall_proto::ids::to_hex(&stored),
+            "3802e2763d3ef5f013ae83eabe0db600c02fe08e2fa2248b748cc6f77d"
+        );
     }
 }

@@ -13,9 +13,7 @@ const GIF: &[u8] = b"GIF89a\x01\x00\x01\x00\x00\x00\x00;";
 
 /// Asserts that no file of any node has the text.
 fn assert_nowhere(cluster: &Cluster, text: &str) {
-    let mut grep = std::process::Command::new("grep");
-    let found = grep.args(["-rlsF", text]).arg(cluster.folder().join("nodes")).output().unwrap().stdout;
-    assert_eq!(String::from_utf8_lossy(&found), "", "these files have {text:?}");
+    assert_eq!(wmall_tests::canary::files_with(cluster, text), [""; 0], "these files have {text:?}");
 }
 
 fn open_shop(cluster: &Cluster, shop: &User) {

@@ -137,6 +137,10 @@ fn an_auditor_must_sign() {
     let codes = [&[1][..], &[1, 2], &[1, 3]]
         .map(|by| chain.one(proven(&chain, by, audited.clone(), &outputs)).unwrap().0);
     assert_eq!(codes, [2103, 2103, 0]);
+
+    let codes = [Some(account(2)), None, Some(account(3))]
+        .map(|auditor| chain.send(0, Act::Enable { asset: POINTS, auditor }.body()));
+    assert_eq!(codes, [0, 0, Code::OutOfBounds as u16], "notes without an auditor cannot be frozen by one");
 }
 
 #[test]

@@ -174,3 +174,33 @@ fn transactions_after_a_lost_relayed_one_can_be_evicted() {
     add(&mut pool, transaction(1, 2), 1).unwrap();
     assert_eq!(add(&mut pool, transaction(2, 0), 0), Ok(()));
 }
+
+#[test]
+fn proofs_beyond_a_share_of_the_block_wait_and_let_others_pass() {
+    use wmall_chain_runtime::shielded::{Act, Move, Output};
+    let (owner, asset, none) = (AccountId([1; 32]), wmall_ledger::AssetId(0), Vec::new);
+    let outputs = vec![Output { owner, commitment: [0; 32], for_owner: none(), for_auditor: none() }; 4];
+    let (spend, reference) = (Vec::new(), String::new());
+    let action = Move {
+        asset,
+        spend,
+        shield: 1,
+        outputs,
+        unshield: 0,
+        offset: [0; 32],
+        auditor: None,
+        reference,
+        proof: none(),
+    };
+    let (mut pool, body) = (Pool::new(100), Act::Move(action).body());
+    for nonce in 0..40 {
+        let mut proven = transaction(1, nonce);
+        proven.unsigned.body = body.clone();
+        add(&mut pool, proven, 0).unwrap();
+    }
+    assert_eq!((taken(&mut pool, 1 << 20).len(), pool.has_ready()), (32, false));
+    add(&mut pool, transaction(2, 0), 0).unwrap();
+    assert_eq!(taken(&mut pool, 1 << 20), [(2, 0)]);
+    pool.resume_proofs();
+    assert_eq!(taken(&mut pool, 1 << 20).len(), 8);
+}

@@ -71,6 +71,43 @@ AssetsAct = (
     | AssetsAct_Schedule
 )
 AssetsAssetCreated = TypedDict("AssetsAssetCreated", {"asset": int})
+ChannelsPeer = TypedDict("ChannelsPeer", {"chain": bytes, "epoch": int, "validators": list[bytes], "asset": int, "is_voucher": bool, "locked": int})
+ChannelsTransfer = TypedDict("ChannelsTransfer", {"id": int, "peer": bytes, "from": str, "to": str, "units": int, "is_return": bool, "deadline_ms": int})
+ChannelsSide_LockFields = TypedDict("ChannelsSide_LockFields", {"asset": int})
+ChannelsSide_Lock = TypedDict("ChannelsSide_Lock", {"lock": ChannelsSide_LockFields})
+ChannelsSide_VouchersFields = TypedDict("ChannelsSide_VouchersFields", {"symbol": str, "decimals": int})
+ChannelsSide_Vouchers = TypedDict("ChannelsSide_Vouchers", {"vouchers": ChannelsSide_VouchersFields})
+ChannelsSide = (
+    ChannelsSide_Lock
+    | ChannelsSide_Vouchers
+)
+ChannelsAct_ConnectFields = TypedDict("ChannelsAct_ConnectFields", {"peer": bytes, "epoch": int, "validators": list[bytes], "side": ChannelsSide})
+ChannelsAct_Connect = TypedDict("ChannelsAct_Connect", {"connect": ChannelsAct_ConnectFields})
+ChannelsAct_FollowFields = TypedDict("ChannelsAct_FollowFields", {"peer": bytes, "checkpoint": bytes})
+ChannelsAct_Follow = TypedDict("ChannelsAct_Follow", {"follow": ChannelsAct_FollowFields})
+ChannelsAct_SendFields = TypedDict("ChannelsAct_SendFields", {"peer": bytes, "to": str, "units": int, "timeout_ms": int, "reference": str})
+ChannelsAct_Send = TypedDict("ChannelsAct_Send", {"send": ChannelsAct_SendFields})
+ChannelsAct_ClaimFields = TypedDict("ChannelsAct_ClaimFields", {"peer": bytes, "id": int, "proof": bytes})
+ChannelsAct_Claim = TypedDict("ChannelsAct_Claim", {"claim": ChannelsAct_ClaimFields})
+ChannelsAct_SettleFields = TypedDict("ChannelsAct_SettleFields", {"id": int, "proof": bytes})
+ChannelsAct_Settle = TypedDict("ChannelsAct_Settle", {"settle": ChannelsAct_SettleFields})
+ChannelsAct = (
+    ChannelsAct_Connect
+    | ChannelsAct_Follow
+    | ChannelsAct_Send
+    | ChannelsAct_Claim
+    | ChannelsAct_Settle
+)
+ChannelsEvent_Sent = TypedDict("ChannelsEvent_Sent", {"sent": ChannelsTransfer})
+ChannelsEvent_Claimed = TypedDict("ChannelsEvent_Claimed", {"claimed": ChannelsTransfer})
+ChannelsEvent_Delivered = TypedDict("ChannelsEvent_Delivered", {"delivered": ChannelsTransfer})
+ChannelsEvent_Refunded = TypedDict("ChannelsEvent_Refunded", {"refunded": ChannelsTransfer})
+ChannelsEvent = (
+    ChannelsEvent_Sent
+    | ChannelsEvent_Claimed
+    | ChannelsEvent_Delivered
+    | ChannelsEvent_Refunded
+)
 CouncilReady = TypedDict("CouncilReady", {"key": bytes, "epoch": int, "address": str, "signature": bytes})
 CouncilSupport = TypedDict("CouncilSupport", {"key": bytes, "newest": int, "signature": bytes})
 CouncilAct_MembershipFields = TypedDict("CouncilAct_MembershipFields", {"keys": list[bytes], "joining": list[CouncilReady]})
@@ -91,6 +128,40 @@ CouncilAct = (
     | CouncilAct_Permit
     | CouncilAct_SpendFees
 )
+CredentialsIssuer = TypedDict("CredentialsIssuer", {"key": bytes, "attributes": list[str]})
+CredentialsWeeklyCertificate = TypedDict("CredentialsWeeklyCertificate", {"holder": str, "week": int, "values": list[str], "signature": bytes})
+CredentialsAllowance = TypedDict("CredentialsAllowance", {"asset": int, "units": int, "budget": int})
+CredentialsPurposeTerms = TypedDict("CredentialsPurposeTerms", {"issuer": str, "requires": list[str | None], "until_ms": int, "options": list[str], "allowance": CredentialsAllowance | None})
+CredentialsPurposeId = TypedDict("CredentialsPurposeId", {"owner": str, "name": str})
+CredentialsEnrol = TypedDict("CredentialsEnrol", {"purpose": CredentialsPurposeId, "issuer": str, "issuer_key": bytes, "week": int, "disclosed": list[str | None], "pseudonym": bytes, "proof": bytes})
+CredentialsAct_Found = TypedDict("CredentialsAct_Found", {"found": CredentialsIssuer})
+CredentialsAct_ApplyFields = TypedDict("CredentialsAct_ApplyFields", {"issuer": str, "request": bytes, "backup": bytes})
+CredentialsAct_Apply = TypedDict("CredentialsAct_Apply", {"apply": CredentialsAct_ApplyFields})
+CredentialsAct_CertifyFields = TypedDict("CredentialsAct_CertifyFields", {"certificates": list[CredentialsWeeklyCertificate]})
+CredentialsAct_Certify = TypedDict("CredentialsAct_Certify", {"certify": CredentialsAct_CertifyFields})
+CredentialsAct_OpenFields = TypedDict("CredentialsAct_OpenFields", {"name": str, "terms": CredentialsPurposeTerms})
+CredentialsAct_Open = TypedDict("CredentialsAct_Open", {"open": CredentialsAct_OpenFields})
+CredentialsAct_Enrol = TypedDict("CredentialsAct_Enrol", {"enrol": CredentialsEnrol})
+CredentialsAct_PayFields = TypedDict("CredentialsAct_PayFields", {"purpose": CredentialsPurposeId, "asset": int, "units": int, "reference": str})
+CredentialsAct_Pay = TypedDict("CredentialsAct_Pay", {"pay": CredentialsAct_PayFields})
+CredentialsAct_VoteFields = TypedDict("CredentialsAct_VoteFields", {"purpose": CredentialsPurposeId, "option": int})
+CredentialsAct_Vote = TypedDict("CredentialsAct_Vote", {"vote": CredentialsAct_VoteFields})
+CredentialsAct = (
+    CredentialsAct_Found
+    | CredentialsAct_Apply
+    | CredentialsAct_Certify
+    | CredentialsAct_Open
+    | CredentialsAct_Enrol
+    | CredentialsAct_Pay
+    | CredentialsAct_Vote
+)
+CredentialsEvent_PaidFields = TypedDict("CredentialsEvent_PaidFields", {"pseudonym": bytes})
+CredentialsEvent_Paid = TypedDict("CredentialsEvent_Paid", {"paid": CredentialsEvent_PaidFields})
+CredentialsEvent = (
+    CredentialsEvent_Paid
+)
+CredentialsHolder = TypedDict("CredentialsHolder", {"issuer": str, "account": str, "request": bytes, "backup": bytes, "certificates": list[CredentialsWeeklyCertificate]})
+CredentialsPurpose = TypedDict("CredentialsPurpose", {"terms": CredentialsPurposeTerms, "enrolled": int, "votes": list[int]})
 DutiesAct_Address = TypedDict("DutiesAct_Address", {"address": str})
 DutiesAct_RejoinFields = TypedDict("DutiesAct_RejoinFields", {"nonce": int})
 DutiesAct_Rejoin = TypedDict("DutiesAct_Rejoin", {"rejoin": DutiesAct_RejoinFields})
@@ -449,6 +520,25 @@ PointsEvent = (
 PointsProgram = TypedDict("PointsProgram", {"merchant": str, "asset": int, "decimals": int, "fingerprint": bytes, "held": int, "debt": int})
 PointsCard = TypedDict("PointsCard", {"balance": int, "debt": int, "account": str | None, "forwarded": int, "offered": str | None})
 PointsRecorded = TypedDict("PointsRecorded", {"content": bytes, "transaction": str, "height": int, "customer": PointsCustomer, "reversible": int | None})
+PrivateCollection = TypedDict("PrivateCollection", {"number": int, "owner": str, "bucket": str, "members": list[str]})
+PrivatePrivateRecord = TypedDict("PrivatePrivateRecord", {"collection": str, "id": bytes, "author": str, "time_ms": int, "purged_ms": int | None})
+PrivateAct_RegisterFields = TypedDict("PrivateAct_RegisterFields", {"key": bytes})
+PrivateAct_Register = TypedDict("PrivateAct_Register", {"register": PrivateAct_RegisterFields})
+PrivateAct_CreateFields = TypedDict("PrivateAct_CreateFields", {"collection": str, "bucket": str})
+PrivateAct_Create = TypedDict("PrivateAct_Create", {"create": PrivateAct_CreateFields})
+PrivateAct_SetMemberFields = TypedDict("PrivateAct_SetMemberFields", {"collection": str, "account": str, "is_member": bool})
+PrivateAct_SetMember = TypedDict("PrivateAct_SetMember", {"set_member": PrivateAct_SetMemberFields})
+PrivateAct_CommitFields = TypedDict("PrivateAct_CommitFields", {"collection": str, "id": bytes})
+PrivateAct_Commit = TypedDict("PrivateAct_Commit", {"commit": PrivateAct_CommitFields})
+PrivateAct_PurgeFields = TypedDict("PrivateAct_PurgeFields", {"collection": str, "id": bytes})
+PrivateAct_Purge = TypedDict("PrivateAct_Purge", {"purge": PrivateAct_PurgeFields})
+PrivateAct = (
+    PrivateAct_Register
+    | PrivateAct_Create
+    | PrivateAct_SetMember
+    | PrivateAct_Commit
+    | PrivateAct_Purge
+)
 RecordsRecord = TypedDict("RecordsRecord", {"topic": str, "data": bytes})
 RecordsRecorded = TypedDict("RecordsRecorded", {"transaction": str})
 ReserveListing = TypedDict("ReserveListing", {"merchant": str, "asset": int, "ceiling": int, "haircut_bps": int, "points": int, "minted": int})
@@ -534,6 +624,17 @@ SettlementPeriod = TypedDict("SettlementPeriod", {"merchant": str, "name": str, 
 SettlementDeposit = TypedDict("SettlementDeposit", {"required": int, "cover_by_ms": int | None, "withheld": int, "volumes": list[int], "fee_remainder": int, "open": SettlementPeriod})
 SettlementRuling = TypedDict("SettlementRuling", {"arbiter": str, "refund": int, "reason": str})
 SettlementStatement = TypedDict("SettlementStatement", {"period": SettlementPeriod, "hash": bytes, "pay_at_ms": int, "dispute": str | None, "ruling": SettlementRuling | None, "paid": int | None})
+ShieldedPool = TypedDict("ShieldedPool", {"asset": int, "auditor": str | None, "total": int})
+ShieldedOutput = TypedDict("ShieldedOutput", {"owner": str, "commitment": bytes, "for_owner": bytes, "for_auditor": bytes})
+ShieldedHiddenNote = TypedDict("ShieldedHiddenNote", {"id": int, "asset": int, "from": str, "output": ShieldedOutput})
+ShieldedMove = TypedDict("ShieldedMove", {"asset": int, "spend": list[int], "shield": int, "outputs": list[ShieldedOutput], "unshield": int, "offset": bytes, "auditor": str | None, "reference": str, "proof": bytes})
+ShieldedAct_EnableFields = TypedDict("ShieldedAct_EnableFields", {"asset": int, "auditor": str | None})
+ShieldedAct_Enable = TypedDict("ShieldedAct_Enable", {"enable": ShieldedAct_EnableFields})
+ShieldedAct_Move = TypedDict("ShieldedAct_Move", {"move": ShieldedMove})
+ShieldedAct = (
+    ShieldedAct_Enable
+    | ShieldedAct_Move
+)
 Action_Assets = TypedDict("Action_Assets", {"assets": AssetsAct})
 Action_Records = TypedDict("Action_Records", {"records": RecordsRecord})
 Action_Keys = TypedDict("Action_Keys", {"keys": KeysSetKeys})
@@ -551,6 +652,10 @@ Action_Rewards = TypedDict("Action_Rewards", {"rewards": RewardsAct})
 Action_Market = TypedDict("Action_Market", {"market": MarketAct})
 Action_Gov = TypedDict("Action_Gov", {"gov": GovAct})
 Action_Mall = TypedDict("Action_Mall", {"mall": MallAct})
+Action_Channels = TypedDict("Action_Channels", {"channels": ChannelsAct})
+Action_Private = TypedDict("Action_Private", {"private": PrivateAct})
+Action_Credentials = TypedDict("Action_Credentials", {"credentials": CredentialsAct})
+Action_Shielded = TypedDict("Action_Shielded", {"shielded": ShieldedAct})
 Action = (
     Action_Assets
     | Action_Records
@@ -569,6 +674,10 @@ Action = (
     | Action_Market
     | Action_Gov
     | Action_Mall
+    | Action_Channels
+    | Action_Private
+    | Action_Credentials
+    | Action_Shielded
 )
 DecodedEvent_Ledger = TypedDict("DecodedEvent_Ledger", {"ledger": LedgerEvent})
 DecodedEvent_Assets = TypedDict("DecodedEvent_Assets", {"assets": AssetsAssetCreated})
@@ -582,6 +691,8 @@ DecodedEvent_Exchange = TypedDict("DecodedEvent_Exchange", {"exchange": Exchange
 DecodedEvent_Settlement = TypedDict("DecodedEvent_Settlement", {"settlement": SettlementEvent})
 DecodedEvent_Gov = TypedDict("DecodedEvent_Gov", {"gov": GovEvent})
 DecodedEvent_Mall = TypedDict("DecodedEvent_Mall", {"mall": MallEvent})
+DecodedEvent_Channels = TypedDict("DecodedEvent_Channels", {"channels": ChannelsEvent})
+DecodedEvent_Credentials = TypedDict("DecodedEvent_Credentials", {"credentials": CredentialsEvent})
 DecodedEvent = (
     DecodedEvent_Ledger
     | DecodedEvent_Assets
@@ -595,6 +706,8 @@ DecodedEvent = (
     | DecodedEvent_Settlement
     | DecodedEvent_Gov
     | DecodedEvent_Mall
+    | DecodedEvent_Channels
+    | DecodedEvent_Credentials
 )
 
 LAYOUTS: dict[str, list[Any]] = {
@@ -650,6 +763,25 @@ LAYOUTS: dict[str, list[Any]] = {
         "schedule": ["struct", {"asset": "u32", "to": "account", "units": "u64", "at_ms": "u64"}],
     }],
     "AssetsAssetCreated": ["struct", {"asset": "u32"}],
+    "ChannelsPeer": ["struct", {"chain": ["fixed", 32], "epoch": "u64", "validators": ["list", ["fixed", 32]], "asset": "u32", "is_voucher": "bool", "locked": "u64"}],
+    "ChannelsTransfer": ["struct", {"id": "u64", "peer": ["fixed", 32], "from": "account", "to": "account", "units": "u64", "is_return": "bool", "deadline_ms": "u64"}],
+    "ChannelsSide": ["enum", {
+        "lock": ["struct", {"asset": "u32"}],
+        "vouchers": ["struct", {"symbol": "string", "decimals": "u8"}],
+    }],
+    "ChannelsAct": ["enum", {
+        "connect": ["struct", {"peer": ["fixed", 32], "epoch": "u64", "validators": ["list", ["fixed", 32]], "side": "ChannelsSide"}],
+        "follow": ["struct", {"peer": ["fixed", 32], "checkpoint": "bytes"}],
+        "send": ["struct", {"peer": ["fixed", 32], "to": "account", "units": "u64", "timeout_ms": "u64", "reference": "string"}],
+        "claim": ["struct", {"peer": ["fixed", 32], "id": "u64", "proof": "bytes"}],
+        "settle": ["struct", {"id": "u64", "proof": "bytes"}],
+    }],
+    "ChannelsEvent": ["enum", {
+        "sent": "ChannelsTransfer",
+        "claimed": "ChannelsTransfer",
+        "delivered": "ChannelsTransfer",
+        "refunded": "ChannelsTransfer",
+    }],
     "CouncilReady": ["struct", {"key": ["fixed", 32], "epoch": "u64", "address": "string", "signature": ["fixed", 64]}],
     "CouncilSupport": ["struct", {"key": ["fixed", 32], "newest": "u16", "signature": ["fixed", 64]}],
     "CouncilAct": ["enum", {
@@ -660,6 +792,26 @@ LAYOUTS: dict[str, list[Any]] = {
         "permit": ["struct", {"account": "account", "permitted": "bool"}],
         "spend_fees": ["struct", {"asset": "u32", "to": "account", "units": "u64"}],
     }],
+    "CredentialsIssuer": ["struct", {"key": "bytes", "attributes": ["list", "string"]}],
+    "CredentialsWeeklyCertificate": ["struct", {"holder": "account", "week": "u64", "values": ["list", "string"], "signature": "bytes"}],
+    "CredentialsAllowance": ["struct", {"asset": "u32", "units": "u64", "budget": "u64"}],
+    "CredentialsPurposeTerms": ["struct", {"issuer": "account", "requires": ["list", ["option", "string"]], "until_ms": "u64", "options": ["list", "string"], "allowance": ["option", "CredentialsAllowance"]}],
+    "CredentialsPurposeId": ["struct", {"owner": "account", "name": "string"}],
+    "CredentialsEnrol": ["struct", {"purpose": "CredentialsPurposeId", "issuer": "account", "issuer_key": "bytes", "week": "u64", "disclosed": ["list", ["option", "string"]], "pseudonym": "bytes", "proof": "bytes"}],
+    "CredentialsAct": ["enum", {
+        "found": "CredentialsIssuer",
+        "apply": ["struct", {"issuer": "account", "request": "bytes", "backup": "bytes"}],
+        "certify": ["struct", {"certificates": ["list", "CredentialsWeeklyCertificate"]}],
+        "open": ["struct", {"name": "string", "terms": "CredentialsPurposeTerms"}],
+        "enrol": "CredentialsEnrol",
+        "pay": ["struct", {"purpose": "CredentialsPurposeId", "asset": "u32", "units": "u64", "reference": "string"}],
+        "vote": ["struct", {"purpose": "CredentialsPurposeId", "option": "u8"}],
+    }],
+    "CredentialsEvent": ["enum", {
+        "paid": ["struct", {"pseudonym": "bytes"}],
+    }],
+    "CredentialsHolder": ["struct", {"issuer": "account", "account": "account", "request": "bytes", "backup": "bytes", "certificates": ["list", "CredentialsWeeklyCertificate"]}],
+    "CredentialsPurpose": ["struct", {"terms": "CredentialsPurposeTerms", "enrolled": "u64", "votes": ["list", "u64"]}],
     "DutiesAct": ["enum", {
         "address": "string",
         "rejoin": ["struct", {"nonce": "u64"}],
@@ -908,6 +1060,15 @@ LAYOUTS: dict[str, list[Any]] = {
     "PointsProgram": ["struct", {"merchant": "account", "asset": "u32", "decimals": "u8", "fingerprint": ["fixed", 32], "held": "u64", "debt": "u64"}],
     "PointsCard": ["struct", {"balance": "u64", "debt": "u64", "account": ["option", "account"], "forwarded": "u64", "offered": ["option", "account"]}],
     "PointsRecorded": ["struct", {"content": ["fixed", 32], "transaction": "id", "height": "u64", "customer": "PointsCustomer", "reversible": ["option", "u64"]}],
+    "PrivateCollection": ["struct", {"number": "u32", "owner": "account", "bucket": "string", "members": ["list", "account"]}],
+    "PrivatePrivateRecord": ["struct", {"collection": "string", "id": ["fixed", 32], "author": "account", "time_ms": "u64", "purged_ms": ["option", "u64"]}],
+    "PrivateAct": ["enum", {
+        "register": ["struct", {"key": ["fixed", 32]}],
+        "create": ["struct", {"collection": "string", "bucket": "string"}],
+        "set_member": ["struct", {"collection": "string", "account": "account", "is_member": "bool"}],
+        "commit": ["struct", {"collection": "string", "id": ["fixed", 32]}],
+        "purge": ["struct", {"collection": "string", "id": ["fixed", 32]}],
+    }],
     "RecordsRecord": ["struct", {"topic": "string", "data": "bytes"}],
     "RecordsRecorded": ["struct", {"transaction": "id"}],
     "ReserveListing": ["struct", {"merchant": "account", "asset": "u32", "ceiling": "u64", "haircut_bps": "u16", "points": "u64", "minted": "u64"}],
@@ -967,6 +1128,14 @@ LAYOUTS: dict[str, list[Any]] = {
     "SettlementDeposit": ["struct", {"required": "u64", "cover_by_ms": ["option", "u64"], "withheld": "u64", "volumes": ["array", "u64", 3], "fee_remainder": "u64", "open": "SettlementPeriod"}],
     "SettlementRuling": ["struct", {"arbiter": "account", "refund": "u64", "reason": "string"}],
     "SettlementStatement": ["struct", {"period": "SettlementPeriod", "hash": ["fixed", 32], "pay_at_ms": "u64", "dispute": ["option", "string"], "ruling": ["option", "SettlementRuling"], "paid": ["option", "u64"]}],
+    "ShieldedPool": ["struct", {"asset": "u32", "auditor": ["option", "account"], "total": "u64"}],
+    "ShieldedOutput": ["struct", {"owner": "account", "commitment": ["fixed", 32], "for_owner": "bytes", "for_auditor": "bytes"}],
+    "ShieldedHiddenNote": ["struct", {"id": "u64", "asset": "u32", "from": "account", "output": "ShieldedOutput"}],
+    "ShieldedMove": ["struct", {"asset": "u32", "spend": ["list", "u64"], "shield": "u64", "outputs": ["list", "ShieldedOutput"], "unshield": "u64", "offset": ["fixed", 32], "auditor": ["option", "account"], "reference": "string", "proof": "bytes"}],
+    "ShieldedAct": ["enum", {
+        "enable": ["struct", {"asset": "u32", "auditor": ["option", "account"]}],
+        "move": "ShieldedMove",
+    }],
 }
 
 # The number of each module, and the layouts of its actions and events.
@@ -989,6 +1158,10 @@ MODULES: dict[str, tuple[int, Any, Any]] = {
     "market": (15, "MarketAct", "unit"),
     "gov": (16, "GovAct", "GovEvent"),
     "mall": (17, "MallAct", "MallEvent"),
+    "channels": (18, "ChannelsAct", "ChannelsEvent"),
+    "private": (19, "PrivateAct", "unit"),
+    "credentials": (20, "CredentialsAct", "CredentialsEvent"),
+    "shielded": (21, "ShieldedAct", "unit"),
 }
 
 # The module and name of each table, and the layouts of its keys and values.
@@ -1000,6 +1173,12 @@ TABLES: dict[str, tuple[int, str, Any, Any]] = {
     "ledger.frozen": (0, "frozen", ["tuple", ["u32", ["fixed", 16]]], "unit"),
     "ledger.holds": (0, "holds", "position", "Hold"),
     "ledger.permits": (0, "permits", "account", "unit"),
+    "channels.peers": (18, "peers", ["fixed", 32], "ChannelsPeer"),
+    "channels.outbox": (18, "outbox", "position", "ChannelsTransfer"),
+    "channels.claimed": (18, "claimed", ["tuple", [["fixed", 32], "u64"]], "unit"),
+    "credentials.issuers": (20, "issuers", "account", "CredentialsIssuer"),
+    "credentials.holders": (20, "holders", "position", "CredentialsHolder"),
+    "credentials.purposes": (20, "purposes", "CredentialsPurposeId", "CredentialsPurpose"),
     "equity.income": (13, "income", "unit", "EquityIncome"),
     "equity.grants": (13, "grants", "unit", ["list", "EquityGrant"]),
     "exchange.rates": (11, "rates", "account", "ExchangeRate"),
@@ -1028,6 +1207,9 @@ TABLES: dict[str, tuple[int, str, Any, Any]] = {
     "points.merchants": (9, "merchants", "position", "account"),
     "points.cards": (9, "cards", "position", "PointsCard"),
     "points.entries": (9, "entries", ["tuple", ["account", "string"]], "PointsRecorded"),
+    "private.readers": (19, "readers", "account", ["fixed", 32]),
+    "private.collections": (19, "collections", "string", "PrivateCollection"),
+    "private.records": (19, "records", "position", "PrivatePrivateRecord"),
     "reserve.basket": (10, "basket", "position", "ReserveListing"),
     "reserve.gateways": (10, "gateways", "position", "ReserveGateway"),
     "rewards.budget": (14, "budget", "unit", "RewardsBudget"),
@@ -1039,6 +1221,8 @@ TABLES: dict[str, tuple[int, str, Any, Any]] = {
     "rewards.node-rewards": (14, "node-rewards", "position", ["list", "RewardsNodeReward"]),
     "settlement.deposits": (12, "deposits", "position", "SettlementDeposit"),
     "settlement.statements": (12, "statements", "position", "SettlementStatement"),
+    "shielded.pools": (21, "pools", "position", "ShieldedPool"),
+    "shielded.notes": (21, "notes", "position", "ShieldedHiddenNote"),
     "equity.wmall": (13, "wmall", "unit", "u32"),
     "equity.listed": (13, "listed", "unit", "u64"),
     "gov.handed-over": (16, "handed-over", "unit", "u64"),
@@ -1056,6 +1240,7 @@ RESULT_CODES: dict[int, tuple[str, str]] = {
     8: ("no_effect", "there is no such hold; it may have been captured or voided, or have expired"),
     9: ("no_effect", "a symbol has 2 to 12 capital letters and digits, and starts with a letter"),
     10: ("no_effect", "another asset has this symbol"),
+    11: ("no_effect", "the proof is invalid, or was made for another transaction"),
     16: ("no_effect", "the chain has no such module"),
     17: ("no_effect", "the payload is malformed"),
     18: ("no_effect", "a value is zero, empty or out of range"),
@@ -1154,4 +1339,26 @@ RESULT_CODES: dict[int, tuple[str, str]] = {
     1712: ("no_effect", "the bid is too low"),
     1713: ("no_effect", "no finished report with a large enough group ends at this time"),
     1714: ("no_effect", "another product of the shop has this SKU; delist it first"),
+    1800: ("no_effect", "the council has not connected that chain (`wmall bridge connect`)"),
+    1801: ("no_effect", "the other chain's validators have not certified this"),
+    1802: ("no_effect", "the transfer has already been claimed or settled"),
+    1803: ("no_effect", "the transfer's deadline has passed, so it can only be refunded"),
+    1804: ("no_effect", "the transfer can still be claimed"),
+    1805: ("no_effect", "the other chain would take more than is locked for it"),
+    1900: ("no_effect", "the account has no reader key; it must run `wmall private register` first"),
+    1901: ("no_effect", "there is no such collection or record"),
+    1902: ("no_effect", "only a member can add a record, its author or the owner purge it, and the owner choose members"),
+    1903: ("no_effect", "another collection has this name, or another record this id"),
+    2000: ("no_effect", "the account is not an issuer of credentials"),
+    2001: ("no_effect", "the issuer, application or purpose exists, and cannot be replaced"),
+    2002: ("no_effect", "the holder has not applied to this issuer (`wmall credential apply`)"),
+    2003: ("no_effect", "the purpose does not exist, or has closed"),
+    2004: ("no_effect", "the credential is for another week, issuer or attribute than the purpose requires"),
+    2005: ("no_effect", "the account is not this week's session of a pseudonym (`wmall credential enrol`)"),
+    2006: ("no_effect", "this pseudonym has already voted"),
+    2100: ("no_effect", "the asset's issuer has not allowed hidden amounts (`wmall hidden enable`)"),
+    2101: ("no_effect", "a note is already spent, or is not the sender's"),
+    2102: ("no_effect", "the inputs and the outputs do not add up"),
+    2103: ("no_effect", "the asset's auditor must sign too"),
+    2104: ("no_effect", "the pool holds less than would be taken out"),
 }

@@ -9,6 +9,7 @@ use wmall_chain_api::{
     ArchiveEntry, ArchiveRuleEntry, AssetEntry, ChainFile, CouncilEntry, GenesisFiles, Hex, PredecessorEntry,
 };
 use wmall_chain_runtime::Sections;
+use wmall_chain_runtime::channels::{self, channel_name};
 use wmall_ledger::Predecessor;
 use wmall_proto::BucketName;
 
@@ -107,6 +108,12 @@ pub(crate) fn genesis(context: &Context, command: GenesisCommand) -> Result<(), 
                     wmall_chain::succeed(&old, &snapshots, &dir).map_err(|e| failed(&e))?;
                 Ok::<_, Failure>(PredecessorEntry { chain: Hex(chain), checkpoint: Hex(checkpoint) })
             };
+            let inherited = successor_of.as_ref().map(|old| GenesisFiles::new(old).sections());
+            let sections = match inherited.transpose().map_err(|e| failed(&e))? {
+                // A successor keeps the module parameters of its predecessor, and a channel stays one.
+                Some(old) => channel_name(&old).map(channels::sections).unwrap_or_default(),
+                None => sections(channel.as_ref().map(wmall_proto::NodeName::as_str)),
+            };
             let predecessor = successor_of.zip(snapshots).map(succeed).transpose()?;
             let council = match threshold {
                 Some(threshold) => CouncilEntry { threshold, keys: council },
@@ -119,12 +126,6 @@ pub(crate) fn genesis(context: &Context, command: GenesisCommand) -> Result<(), 
                 predecessor,
                 assets,
                 ..ChainFile::new(wmall_runtime::clock::now_ms(), council, archive)
-            };
-            // A successor keeps the module parameters of its predecessor.
-            let sections = if predecessor.is_some() {
-                Sections::new()
-            } else {
-                sections(channel.as_ref().map(wmall_proto::NodeName::as_str))
             };
             GenesisFiles::new(&dir).create_with(&chain, &sections).map_err(|e| failed(&e))?;
             line(&format!(
@@ -164,7 +165,7 @@ pub(crate) fn genesis(context: &Context, command: GenesisCommand) -> Result<(), 
 
 /// Returns the sections of a new chain, on which a key without funds or a permit cannot grow the state.
 pub(super) fn sections(channel: Option<&str>) -> Sections {
-    let mut sections = channel.map(wmall_chain_runtime::channels::sections).unwrap_or_default();
+    let mut sections = channel.map(channels::sections).unwrap_or_default();
     sections.insert("ledger".into(), [("restricted".into(), 1.into())].into_iter().collect());
     sections
 }

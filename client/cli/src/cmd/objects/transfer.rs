@@ -88,6 +88,9 @@ pub(crate) struct GetArgs {
     /// Download only bytes A to B inclusive, counted from 0. Write A- to read to the end of the file.
     #[arg(long, value_parser = parse_range, value_name = "A-B")]
     pub(crate) range: Option<(u64, Option<u64>)>,
+    /// Decrypt a file that is given by its CID with the keys of this sealed bucket.
+    #[arg(long, value_name = "BUCKET", conflicts_with = "recursive")]
+    pub(crate) keys_of: Option<wmall_proto::BucketName>,
 }
 
 /// Uploads a file, several files or a directory.
@@ -249,7 +252,21 @@ pub(crate) async fn get(context: &Context, args: GetArgs) -> Result<(), Failure>
     let source = source_or_prefix(&args.source)?;
     let store = context.connect().await?;
     let range = args.range.map(|(first, last)| first..last.map_or(u64::MAX, |last| last.saturating_add(1)));
-    let download = store.get(&source, range).await.map_err(|error| suggest_recursive(error, &args.source))?;
+    let download = match (&source, &args.keys_of) {
+        (_, None) => {
+            store.get(&source, range).await.map_err(|error| suggest_recursive(error, &args.source))?
+        }
+        (Source::File(file), Some(bucket)) => {
+            let keys = store.seal_keys(bucket).await?;
+            let keys = keys.ok_or_else(|| Failure::usage(format!("bucket {bucket} is not sealed")))?;
+            store.get_sealed(*file, range, keys).await?
+        }
+        _ => {
+            return Err(Failure::usage(
+                "--keys-of needs a CID; an object is decrypted with its bucket's keys",
+            ));
+        }
+    };
     let (size, is_whole) = (download.length(), download.length() == download.size());
     let shown = Shown::new("get", size, true, context.quiet);
     let progress = Some(shown.callback());

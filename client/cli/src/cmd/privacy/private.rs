@@ -176,6 +176,10 @@ impl Session {
     async fn grant(&self, context: &Context, account: Recipient, is_member: bool) -> Result<(), Failure> {
         let (account, mut failed) = (account.checked(&self.chain).await?, 0);
         self.step(|collection| Act::SetMember { collection, account, is_member }).await?;
+        if self.chain.collection(&self.collection).await?.members.contains(&account) != is_member {
+            return Err(Failure::check("stale", "the validators do not show the change of members yet")
+                .hint("run it again; no record was encrypted again"));
+        }
         let report = |id, error| {
             eprintln!("record {}: {error}", Hex(id));
             failed += 1;
@@ -253,6 +257,10 @@ fn verify(context: &Context, file: &Path, genesis: Option<&Path>, out: Option<&P
 
 pub(crate) async fn run(context: &Context, command: PrivateCommand) -> Result<(), Failure> {
     match command {
+        PrivateCommand::Register(args) if args.shared_account().is_some() => {
+            Err(Failure::usage("a reader key derives from one key file, so a shared account cannot have one")
+                .hint("register an account with a single key"))
+        }
         PrivateCommand::Register(args) => {
             execute(context, &context.chain()?, registration(&load(&args.sign.key)?), &args).await
         }

@@ -8,7 +8,7 @@ use wmall_chain_runtime::council::Act;
 use wmall_chain_runtime::equity;
 use wmall_chain_runtime::point::POINT_DECIMALS;
 use wmall_chain_runtime::wmall::DECIDING_MODULES;
-use wmall_chain_runtime::{decode_act, members, reserve};
+use wmall_chain_runtime::{channels, decode_act, members, reserve};
 use wmall_client::ChainClient;
 use wmall_ledger::Runtime;
 use wmall_ledger::json::{Decimal, DecimalPairs};
@@ -92,6 +92,16 @@ fn of_equity(act: &equity::Act) -> String {
     }
 }
 
+/// Lists the validators that a bridge trusts, and the decimals of its vouchers.
+fn of_bridge(act: &channels::Act) -> String {
+    let channels::Act::Connect { validators, side, .. } = act else { return String::new() };
+    let decimals = match side {
+        channels::Side::Vouchers { decimals, .. } => format!("\ndecimals   {decimals}"),
+        channels::Side::Lock { .. } => String::new(),
+    };
+    validators.iter().map(|key| format!("\nvalidator  {}", show_key(key))).chain([decimals]).collect()
+}
+
 /// Describes a decision of another module, with all its figures.
 fn of_module(unsigned: &Unsigned) -> Option<ShownAct> {
     let (name, action) = decode_act(&unsigned.body).filter(|(name, _)| DECIDING_MODULES.contains(name))?;
@@ -108,6 +118,7 @@ fn of_module(unsigned: &Unsigned) -> Option<ShownAct> {
             )
         }
         ("equity", ..) => decode(&unsigned.body.payload).map(|act| of_equity(&act)).unwrap_or_default(),
+        ("channels", ..) => decode(&unsigned.body.payload).map(|act| of_bridge(&act)).unwrap_or_default(),
         _ => String::new(),
     };
     (unsigned.sender == wmall_ledger::council()).then(|| ShownAct::Module {

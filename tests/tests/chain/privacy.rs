@@ -1,0 +1,168 @@
+//! Private records, anonymous credentials and hidden amounts, through the CLI.
+
+use wmall_tests::canary::files_with;
+
+use super::assets::{User, assert_says};
+use super::points::words;
+use super::*;
+
+#[test]
+fn a_private_record_reaches_only_members_and_those_it_is_disclosed_to() {
+    const CANARY: &str = "canary-in-a-private-record";
+    let cluster = Cluster::up_with(&words("--metadata 1 --data 3 --validators 4"));
+    let ([shop, bank], file) =
+        (["shop", "bank"].map(|name| User::new(&cluster, name)), cluster.write("invoice", CANARY.as_bytes()));
+    let run =
+        |user: &User, command: &str| cluster.run(&words(&format!("private {command} --key {}", user.key)));
+    let fails = |user: &User, command: &str| user.fails(&cluster, &words(&format!("private {command}")));
+    cluster.run(&words("bucket create invoices"));
+    run(&shop, "create invoices --bucket invoices");
+    assert_says(&fails(&bank, &format!("put invoices {file}")), "only a member");
+    let id = run(&shop, &format!("put invoices {file}")).trim().to_string();
+    let (get, grant) = (format!("get invoices {id} -O -"), format!("grant invoices {}", bank.address));
+    assert_says(&fails(&bank, &get), "not encrypted to this account");
+    assert_says(&fails(&shop, &grant), "private register");
+    bank.sends(&cluster, &words("private register"));
+    run(&shop, &grant);
+    assert_eq!(run(&bank, &get), CANARY);
+    assert_eq!(files_with(&cluster, CANARY), [""; 0]);
+
+    let (disclosure, genesis) =
+        (cluster.path("disclosure"), cluster.folder().join("genesis").display().to_string());
+    run(&bank, &format!("disclose invoices {id} -O {disclosure}"));
+    run(&shop, &format!("{grant} --revoke"));
+    assert_says(&fails(&bank, &get), "not encrypted to this account");
+    assert_says(&fails(&bank, &format!("purge invoices {id}")), "its author or the owner");
+    run(&shop, &format!("purge invoices {id}"));
+    assert_says(&fails(&shop, &get), "has been purged");
+    let bucket = &cluster.json(&words("bucket show invoices"))[0];
+    assert_eq!((bucket["objects"].as_u64(), bucket["trash"].as_u64()), (Some(0), Some(0)));
+    assert_eq!(cluster.json(&words("private ls invoices"))[0]["id"], id);
+
+    let verify = |file: &str| {
+        wmall_tests::wmall(&words(&format!(
+            "--config /nonexistent private verify {file} --genesis {genesis} -O -"
+        )))
+    };
+    assert_eq!(verify(&disclosure).stdout, CANARY.as_bytes());
+    let mut altered = std::fs::read(&disclosure).unwrap();
+    *altered.last_mut().unwrap() ^= 1;
+    assert_says(
+        &String::from_utf8_lossy(&verify(&cluster.write("altered", &altered)).stderr),
+        "does not match the commitment",
+    );
+}
+
+#[test]
+fn a_certified_holder_pays_and_votes_once_under_a_pseudonym() {
+    let cluster = Cluster::up_with(&[&VALIDATORS_ALONE[..], &["--segment-blocks", "0"]].concat());
+    let (shop, [issuer, alice, bob, session, second]) = (
+        User::operator(&cluster),
+        ["issuer", "alice", "bob", "session", "second"].map(|name| User::new(&cluster, name)),
+    );
+    let sends = |user: &User, command: &str| user.sends(&cluster, &words(&format!("credential {command}")));
+    let fails = |user: &User, command: &str| user.fails(&cluster, &words(&format!("credential {command}")));
+    sends(&issuer, "issuer level region");
+    let (from, menu) = (&issuer.address, format!("{} menu", shop.address));
+    let [gold, iron] = [(&alice, "gold"), (&bob, "iron")].map(|(holder, level)| {
+        sends(holder, &format!("apply {from}"));
+        // The test may run across the start of a week.
+        for week in ["", " --next-week"] {
+            sends(
+                &issuer,
+                &format!("certify {} --set level={level} --set region=canary{week}", holder.address),
+            );
+        }
+        cluster.run(&words(&format!(
+            "credential fetch {from} -O {} --key {}",
+            cluster.path(level),
+            holder.key
+        )));
+        format!("enrol {menu} --credential {}", cluster.path(level))
+    });
+    sends(
+        &shop,
+        &format!(
+            "open menu --issuer {from} --require level=gold --option tea --option rice --allowance 5.00 --budget 50.00"
+        ),
+    );
+    assert_says(&fails(&session, &iron), "\"gold\" is required");
+    assert_says(&fails(&alice, &gold), "links it to the pseudonym");
+
+    let draft = cluster.path("enrol.draft");
+    let shown = cluster.run(&words(&format!(
+        "-o json credential {gold} --key {} --fee-payer {} --draft {draft}",
+        session.key, shop.address
+    )));
+    assert!(
+        [&alice.id().to_string(), &alice.address, "canary"].iter().all(|known| !shown.contains(known)),
+        "{shown}"
+    );
+    cluster.run(&["chain", "draft", "sign", &draft, "--key", &shop.key]);
+    wait_for_receipt(&cluster, &cluster.json(&["chain", "submit", &draft]));
+    sends(&session, &format!("pay {menu} --amount 2.00"));
+    sends(&session, &format!("vote {menu} rice"));
+    sends(&second, &gold);
+    assert_says(&fails(&second, &format!("vote {menu} tea")), "already voted");
+    assert_eq!([&session, &second].map(|user| user.balance(&cluster, 0)), [300, 0]);
+    let poll = cluster.json(&words(&format!("credential show {menu}")));
+    assert_eq!((&poll["enrolled"], &poll["votes"]), (&1.into(), &[0, 1].into()));
+}
+
+#[test]
+fn a_hidden_amount_is_known_only_to_its_parties_and_the_auditor() {
+    const CANARY: u64 = 123_456_789;
+    let cluster = Cluster::up_with(&[&VALIDATORS_ALONE[..], &["--segment-blocks", "0"]].concat());
+    let (alice, [bob, auditor]) =
+        (User::operator(&cluster), ["bob", "auditor"].map(|name| User::new(&cluster, name)));
+    let sends = |user: &User, command: &str| user.sends(&cluster, &words(&format!("hidden {command}")));
+    let fails = |user: &User, command: &str| user.fails(&cluster, &words(&format!("hidden {command}")));
+    let hidden = |user: &User| {
+        cluster.json(&["hidden", "balance", "--key", &user.key])["units"]
+            .as_str()
+            .unwrap()
+            .parse::<u64>()
+            .unwrap()
+    };
+    assert_says(&fails(&alice, "shield 900000000"), "hidden enable");
+    sends(&alice, "enable");
+    sends(&alice, "shield 900000000");
+    let transfer = format!("transfer {} {CANARY} --reference invoice-7", bob.address);
+    assert_says(&fails(&alice, &transfer), "private register");
+    [&bob, &auditor].iter().for_each(|user| drop(user.sends(&cluster, &words("private register"))));
+    let [first, retry] = [(); 2].map(|()| sends(&alice, &transfer));
+    assert_eq!(
+        (&first["id"], [hidden(&alice), hidden(&bob)]),
+        (&retry["id"], [900_000_000 - CANARY, CANARY])
+    );
+    assert_says(&fails(&alice, "unshield 5 --reference invoice-7"), "different payment");
+
+    let pattern = |units: u64| {
+        format!("{units}|{}", String::from_iter(units.to_le_bytes().map(|byte| format!("\\x{byte:02x}"))))
+    };
+    assert!(!files_with(&cluster, &pattern(900_000_000)).is_empty(), "the search finds a public amount");
+    assert_eq!(files_with(&cluster, &pattern(CANARY)), [""; 0]);
+    assert!(
+        !cluster
+            .run(&["-o", "json", "chain", "tx", first["id"].as_str().unwrap()])
+            .contains(&CANARY.to_string())
+    );
+
+    sends(&bob, "unshield 789");
+    assert_says(&fails(&bob, &format!("unshield {CANARY}")), "too low");
+    let enable = format!("enable --auditor {}", auditor.address);
+    assert_says(&fails(&alice, &enable), "while the pool is empty");
+    sends(&alice, &format!("unshield {}", 900_000_000 - CANARY));
+    sends(&bob, &format!("unshield {}", CANARY - 789));
+    sends(&alice, &enable);
+    let draft = cluster.path("payment.draft");
+    assert_says(&fails(&bob, "shield 5000"), "auditor must sign");
+    cluster.run(&words(&format!("hidden shield 5000 --draft {draft} --key {}", bob.key)));
+    assert_says(&fails(&alice, &format!("audit {draft} --sign")), "not encrypted to this key");
+    assert_eq!(
+        cluster.json(&["hidden", "audit", &draft, "--sign", "--key", &auditor.key])["notes"][0]["units"],
+        "5000"
+    );
+    wait_for_receipt(&cluster, &cluster.json(&["chain", "submit", &draft]));
+    assert_eq!((hidden(&bob), bob.balance(&cluster, 0)), (5000, CANARY - 5000));
+}

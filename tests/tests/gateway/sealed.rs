@@ -1,0 +1,133 @@
+//! Sealed buckets, through the CLI and a gateway.
+
+use wmall_tests::canary::files_with;
+use wmall_tests::{wmall, wmall_fails};
+
+use super::*;
+
+const CANARY: &str = "canary-in-a-sealed-bucket";
+
+fn marked(seed: u64, length: usize) -> Vec<u8> {
+    [CANARY.as_bytes(), &bytes(seed, length), CANARY.as_bytes()].concat()
+}
+
+fn run_as(config: &str, command: &str) -> Vec<u8> {
+    let output = wmall(&Vec::from_iter(["--config", config].into_iter().chain(command.split(' '))));
+    assert!(output.status.success(), "{command}: {}", String::from_utf8_lossy(&output.stderr));
+    output.stdout
+}
+
+fn fails_as(config: &str, command: &str) -> String {
+    wmall_fails(&Vec::from_iter(["--config", config].into_iter().chain(command.split(' ')))).stderr
+}
+
+#[test]
+fn only_readers_decrypt_a_bucket_that_the_cluster_still_maintains() {
+    let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
+    let (owner, content) = (cluster.config(), marked(1, 9 * MIB));
+    let (file, small) = (cluster.write("large", &content), cluster.write("small", CANARY.as_bytes()));
+    cluster.run(&["bucket", "create", "orders", "--sealed"]);
+    let cid = cluster.put(&file, &["orders/large"]);
+    let again = cluster.json(&["put", &file, "orders/again"]);
+    assert_eq!((again["id"].as_str(), again["known_chunks"].as_u64()), (Some(cid.as_str()), Some(3)));
+    assert_eq!(cluster.json(&["ls", "orders"])[0]["size"], content.len());
+    assert!(
+        run_as(&owner, "get orders/large -O - --range 4190000-4300000") == content[4_190_000..=4_300_000]
+    );
+
+    let bob = cluster.user("client", "bob", &["orders:admin"]);
+    for command in ["get orders/large -O -", &format!("put {small} orders/small")] {
+        assert!(fails_as(&bob, command).contains("not among its readers"));
+    }
+    run_as(&bob, "verify orders/large --deep");
+    run_as(&bob, &format!("proof {cid} --chunk 1"));
+    cluster.wipe("data-1");
+    cluster.wait_answer(&["bucket", "grades", "orders"], "the repair ends", LONG, |grades| {
+        grades["stable"] == 2
+    });
+
+    let reader = String::from_utf8(run_as(&bob, "seal key")).unwrap();
+    cluster.run(&["seal", "add", "orders", reader.trim()]);
+    assert!(run_as(&bob, "get orders/large -O -") == content);
+    assert!(fails_as(&bob, "seal rotate orders").contains("only the owner"));
+    let (before, copy) = (cluster.put(&small, &["orders/small"]), cluster.path("copy"));
+    cluster.run(&["seal", "rm", "orders", reader.trim()]);
+    assert_ne!(cluster.put(&small, &["orders/small"]), before, "the key has changed");
+    assert!(fails_as(&bob, "get orders/small -O -").contains("not among its readers"));
+    assert!(run_as(&owner, &format!("get {cid} --keys-of orders -O -")) == content);
+    cluster.run(&["sync", "orders/", &copy]);
+    assert!(std::fs::read(format!("{copy}/large")).unwrap() == content);
+    let unchanged = [cluster.json(&["sync", "orders/", &copy]), cluster.json(&["sync", &copy, "orders/"])];
+    assert!(
+        unchanged.iter().all(|report| report["unchanged"] == 3),
+        "files under both keys match: {unchanged:?}"
+    );
+
+    assert_eq!(files_with(&cluster, CANARY), [""; 0]);
+    cluster.run(&["bucket", "create", "plain"]);
+    cluster.put(&small, &["plain/small"]);
+    assert!(!files_with(&cluster, CANARY).is_empty(), "the search finds what is not sealed");
+    cluster.fails(&["seal", "init", "plain"]).expect(1, "not_empty");
+}
+
+#[test]
+fn a_reader_notices_a_replaced_keyring_and_can_restore_its_own() {
+    let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
+    let (other, file) = (cluster.user("admin", "other", &[]), cluster.write("file", CANARY.as_bytes()));
+    cluster.run(&["bucket", "create", "orders", "--sealed"]);
+    let (own, cid) = (cluster.run(&["seal", "key"]), cluster.put(&file, &["orders/file"]));
+    for command in ["rm orders/file", "bucket rm orders --purge"] {
+        run_as(&other, command);
+    }
+    wait_until("the bucket is recreated", LONG, || {
+        wmall(&["--config", &other, "bucket", "create", "orders"]).status.success()
+    });
+    assert!(cluster.fails(&["put", &file, "orders/file"]).stderr.contains("no longer sealed"));
+    for command in ["seal init orders", &format!("seal add orders {}", own.trim())] {
+        run_as(&other, command);
+    }
+    assert!(cluster.fails(&["put", &file, "orders/file"]).stderr.contains("another owner"));
+    cluster.run(&["seal", "restore", "orders"]);
+    assert_eq!(cluster.put(&file, &["orders/file"]), cid);
+}
+
+#[test]
+fn a_gateway_serves_a_sealed_bucket_once_it_is_a_reader() {
+    let (cluster, s3) = small_cluster();
+    cluster.run(&["bucket", "create", "orders", "--sealed"]);
+    s3.send("PUT /orders/early", &[], CANARY.as_bytes()).fails(403, "AccessDenied");
+    let identity = cluster.node_config("gateway-1").with_file_name("identity");
+    cluster.run(&[
+        "seal",
+        "add",
+        "orders",
+        cluster.run(&["seal", "key", "--identity-dir", identity.to_str().unwrap()]).trim(),
+    ]);
+    let put = || s3.send("PUT /orders/small", &[("x-amz-meta-note", CANARY)], CANARY.as_bytes());
+    wait_until("the gateway has the key", LONG, || put().status == 200);
+    let (etag, read) = (put().header("etag").to_string(), s3.call("GET /orders/small").is(200));
+    assert_eq!(
+        (read.text().as_str(), read.header("x-amz-meta-note"), read.header("etag")),
+        (CANARY, CANARY, etag.as_str())
+    );
+
+    let (parts, upload) = ([marked(1, 5 * MIB), marked(2, 70_000)], s3.begin_multipart("/orders/large"));
+    let send = |(part, number): (&Vec<u8>, u8)| {
+        s3.put(&format!("{upload}&partNumber={number}"), part).is(200).header("etag").to_string()
+    };
+    s3.complete(&upload, &Vec::from_iter(parts.iter().zip(1..).map(send))).is(200);
+    let whole = parts.concat();
+    cluster.assert_content("orders/large", &whole);
+    let range = s3.send("GET /orders/large", &[("range", "bytes=4190000-4200000")], b"").is(206);
+    assert!(range.body == whole[4_190_000..=4_200_000]);
+    let listed = s3.call("GET /orders?list-type=2").is(200);
+    assert_eq!(listed.all("Size"), [whole.len(), CANARY.len()].map(|size| size.to_string()));
+    assert!(listed.all("ETag")[1].contains(etag.trim_matches('"')));
+    S3::of(&cluster, "gateway-2").call("GET /orders/small").fails(403, "AccessDenied");
+    assert_eq!(files_with(&cluster, &format!("{CANARY}|{}", etag.trim_matches('"'))), [""; 0]);
+
+    for (from, to) in [("/orders/large", "/blocks/copy"), ("/blocks/copy", "/orders/copy")] {
+        s3.send(&format!("PUT {to}"), &[("x-amz-copy-source", from)], b"").is(200);
+        assert!(s3.call(&format!("GET {to}")).is(200).body == whole);
+    }
+}
