@@ -217,8 +217,9 @@ fn connect(context: &mut Context<'_, '_>, mut peer: Peer, side: Side) -> Result<
         return Err(Code::NotCouncil.into());
     }
     let mut all = context.get(&PEER_IDS, &()).unwrap_or_default();
-    let is_new = !all.contains(&peer.chain) && peer.chain != context.chain.0.0 && all.len() < MAX_PEERS;
-    require(context, is_new, "a chain connects to another one once, and to at most 256")?;
+    require(context, !all.contains(&peer.chain), "the chain is already connected")?;
+    let has_room = peer.chain != context.chain.0.0 && all.len() < MAX_PEERS;
+    require(context, has_room, "a chain connects to at most 256 others, and not to itself")?;
     require(
         context,
         ValidatorSet::new(Epoch(peer.epoch), peer.validators.clone()).is_ok(),

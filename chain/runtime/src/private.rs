@@ -131,7 +131,11 @@ fn create(context: &mut Context<'_, '_>, name: &String, bucket: String) -> Resul
     let (owner, number) = (context.sender, context.get(&COUNT, &()).unwrap_or(0));
     context.get(&READERS, &owner).ok_or(NO_READER)?;
     if let Some(known) = context.get(&COLLECTIONS, name) {
-        return if (known.owner, known.bucket) == (owner, bucket) { Ok(()) } else { Err(TAKEN) };
+        return if (known.owner, known.bucket) == (owner, bucket) {
+            Ok(())
+        } else {
+            Err(context.reject(TAKEN, "a collection with this name exists"))
+        };
     }
     context.put(&COUNT, &(), &number.checked_add(1).ok_or(Code::Overflow)?);
     context.put(&COLLECTIONS, name, &Collection { number, owner, bucket, members: vec![owner] });
@@ -146,7 +150,7 @@ fn set_member(
 ) -> Result<(), Failure> {
     let mut collection = context.get(&COLLECTIONS, name).ok_or(UNKNOWN)?;
     if collection.owner != context.sender {
-        return Err(NOT_ALLOWED);
+        return Err(context.reject(NOT_ALLOWED, "only the collection's owner can choose its members"));
     }
     require(context, is_member || account != collection.owner, "the owner cannot be removed")?;
     if !is_member {
@@ -203,7 +207,11 @@ impl Module for Private {
                     context.get(&COLLECTIONS, &collection).ok_or(UNKNOWN)?;
                 let at = record_position(number, &id);
                 match context.get(&RECORDS, &at) {
-                    _ if !members.contains(&sender) => return Err(NOT_ALLOWED),
+                    _ if !members.contains(&sender) => {
+                        return Err(
+                            context.reject(NOT_ALLOWED, "only a member of the collection can add a record")
+                        );
+                    }
                     Some(known) if (known.id, known.author) == (id, sender) => {}
                     Some(_) => return Err(TAKEN),
                     None => context.put(
@@ -219,7 +227,9 @@ impl Module for Private {
                 let at = record_position(number, &id);
                 let record = context.get(&RECORDS, &at).filter(|record| record.id == id).ok_or(UNKNOWN)?;
                 if ![owner, record.author].contains(&sender) {
-                    return Err(NOT_ALLOWED);
+                    return Err(
+                        context.reject(NOT_ALLOWED, "only its author or the owner can purge a record")
+                    );
                 }
                 context.put(
                     &RECORDS,

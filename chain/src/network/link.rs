@@ -128,8 +128,8 @@ impl Link {
             self.refused_as_twin.notify_one();
         } else if closed.error_code == NOT_ALLOWED {
             let validator = wmall_chain_api::Hex(self.key);
-            tracing::warn!(name: "a_validator_rejects_this_node_its_operator_must_add_this_node_s_key_to_followers_allow", %validator, "a validator rejected this node; its operator must add this node's key to \
-                 `followers.allow`");
+            tracing::warn!(name: "a_validator_rejects_this_node_its_operator_must_add_this_node_s_key_to_followers_allow", %validator, "a validator rejected this node; a follower needs its key in that validator's \
+                 `followers.allow`, and a validator needs a seat");
         }
     }
 

@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::json;
 use wmall_base::clock::now_ms;
-use wmall_chain_api::KeyFile;
+use wmall_chain_api::{Hex, KeyFile};
 use wmall_chain_runtime::channels::{Act, CLAIMED, OUTBOX, PEERS, Peer, Side, Transfer};
 use wmall_chain_runtime::explain;
 use wmall_ledger::{Body, CertifiedCheckpoint, Key, Position, encode};
@@ -43,9 +43,10 @@ impl ChainClient {
     /// [`ChainError::NotFound`] if there is none.
     pub async fn peer(&self, peer: &[u8; 32]) -> Result<Peer, ChainError> {
         let none = || {
-            ChainError::NotFound(
-                "the council has not connected the other chain; see `wmall bridge connect`".into(),
-            )
+            let [own, peer] = [self.genesis.id().0.0, *peer].map(|id| Hex(id).to_string());
+            ChainError::NotFound(format!(
+                "the council of chain {own:.16} has not connected chain {peer:.16}; see `wmall bridge connect`"
+            ))
         };
         self.latest_entry(&PEERS, peer).await?.ok_or_else(none)
     }

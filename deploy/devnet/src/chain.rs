@@ -27,6 +27,15 @@ const POLL: Duration = Duration::from_millis(50);
 /// Initial balance of the operator account, in units of the first asset.
 const UNITS: u64 = 1_000_000_000;
 
+/// Removes the files of the channels that these nodes run. Those of channels that the user created stay.
+pub(crate) fn remove_channels<'a>(layout: &Layout, nodes: impl Iterator<Item = &'a NodeName>) {
+    for name in nodes.filter_map(|node| node.as_str().strip_suffix("-validator-1")) {
+        let _ = std::fs::remove_dir_all(layout.root().join(Chain(Some(name.into())).genesis()));
+        let _ = std::fs::remove_file(layout.channel(name));
+    }
+    let _ = std::fs::remove_dir(layout.root().join("channels"));
+}
+
 /// The main chain, or a channel with its name.
 pub(crate) struct Chain(Option<String>);
 

@@ -303,6 +303,7 @@ impl Devnet {
                 fs::remove_dir_all(&path).map_err(at(&path))?;
             }
         }
+        crate::chain::remove_channels(&self.layout, self.state.nodes.iter().map(|node| &node.name));
         let _ = fs::remove_file(root.join(crate::gateway::ENV_FILE));
         let _ = fs::remove_file(root.join(crate::explorer::URL_FILE));
         let _ = fs::remove_file(self.layout.client());

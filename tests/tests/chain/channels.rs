@@ -188,11 +188,11 @@ fn point_crosses_to_a_side_chain_and_back_or_is_refunded() {
         &cluster,
         &words(&format!("reserve attest {} --amount 100 --reference cash-1", alice.address)),
     );
+    main.enact(&format!("bridge connect --peer {} --lock POINT", side.1));
     assert_says(
         &alice.fails(&cluster, &words(&format!("bridge send --peer {} {} 1", side.1, alice.address))),
         "bridge connect",
     );
-    main.enact(&format!("bridge connect --peer {} --lock POINT", side.1));
     side.enact(&format!("bridge connect --peer {} --vouchers POINT", main.1));
     send(&main, &side, (&alice, &alice), "--amount 30");
     assert_eq!(relayed(), [1, 0]);
@@ -207,4 +207,9 @@ fn point_crosses_to_a_side_chain_and_back_or_is_refunded() {
     assert_eq!(side.run("asset show POINT")["supply"], "200000");
     let point = cluster.json(&words("asset show POINT"))["id"].as_u64().unwrap();
     assert_eq!([&alice, &relay].map(|user| user.balance(&cluster, point)), [700_000, 100_000]);
+
+    assert!(
+        wmall_tests::wmall(&["devnet", "down", "--dir", cluster.folder().to_str().unwrap()]).status.success()
+    );
+    assert!(!cluster.folder().join("channels").exists());
 }

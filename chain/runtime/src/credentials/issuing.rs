@@ -52,7 +52,7 @@ pub(super) fn apply(
     )?;
     let (account, at) = (context.sender, holder_position(&issuer, &context.sender));
     if context.get(&HOLDERS, &at).is_some() {
-        return Err(EXISTS);
+        return Err(context.reject(EXISTS, "this account has already applied to the issuer"));
     }
     context.put(&HOLDERS, &at, &Holder { issuer, account, request, backup, certificates: Vec::new() });
     Ok(())

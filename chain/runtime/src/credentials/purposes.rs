@@ -51,7 +51,7 @@ pub(super) fn open(context: &mut Context<'_, '_>, name: String, terms: PurposeTe
     let (id, issuer) =
         (PurposeId { owner: context.sender, name }, context.get(&ISSUERS, &terms.issuer).ok_or(NO_ISSUER)?);
     if context.get(&PURPOSES, &id).is_some() {
-        return Err(EXISTS);
+        return Err(context.reject(EXISTS, "this account has already used the name for a purpose"));
     }
     let are_values = terms.requires.iter().flatten().chain([&id.name]).all(|text| is_text(text, MAX_TEXT));
     require(

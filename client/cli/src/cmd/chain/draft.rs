@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
 use wmall_chain_api::{Hex, KeyFile};
-use wmall_chain_runtime::{decode_act, market, wmall};
+use wmall_chain_runtime::{decode_act, market, shielded, wmall};
 use wmall_client::{ChainClient, Provable};
 use wmall_ledger::Unsigned;
 use wmall_ledger::json::Decimal;
@@ -76,6 +76,16 @@ pub(crate) fn read_draft(chain: &ChainClient, file: &Path) -> Result<Transaction
     found.ok_or_else(|| Failure::usage(format!("{} is not a draft for this chain", file.display())))
 }
 
+/// Says who adds a draft's missing signatures, and how.
+pub(crate) fn how_to_sign(unsigned: &Unsigned) -> &'static str {
+    match shielded::Act::of(&unsigned.body) {
+        Some(shielded::Act::Move(action)) if action.auditor.is_some() => {
+            "the auditor signs it with `wmall hidden audit --sign`, and anyone else with `wmall chain draft sign`"
+        }
+        _ => "sign it with `chain draft sign`",
+    }
+}
+
 async fn show(context: &Context, chain: &ChainClient, draft: &Transaction) -> Result<(), Failure> {
     let (unsigned, text) = (&draft.unsigned, summary(&draft.unsigned));
     let (module, action) = decode_act(&unsigned.body).unzip();
@@ -92,7 +102,7 @@ async fn show(context: &Context, chain: &ChainClient, draft: &Transaction) -> Re
     };
     context.format.print(&shown, |Draft { id, sender, summary, max_fee, valid_until_ms, needed, signed_by, .. }| {
         let signers: String = signed_by.iter().map(|key| format!("  signed by {}\n", show_key(&key.0))).collect();
-        let next = if signed_by.len() < (*needed).into() { "sign it with `chain draft sign`" } else { "send it with `chain submit`" };
+        let next = if signed_by.len() < (*needed).into() { how_to_sign(unsigned) } else { "send it with `chain submit`" };
         format!(
             "draft {id}\n  sender    {}\n  action    {summary}\n  fee       at most {max_fee} units\n  expires   {}\n\
              {signers}{} of {needed} signatures; {next}",

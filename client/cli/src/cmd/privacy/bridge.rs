@@ -8,7 +8,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use wmall_chain_api::{Hex, KeyFile};
 use wmall_chain_runtime::channels::{Act, Peer, Side, Transfer};
-use wmall_client::{ChainClient, Relayed};
+use wmall_client::{ChainClient, ChainError, Relayed};
 
 use crate::cmd::chain::account::{Recipient, SignArgs, load};
 use crate::cmd::chain::amount::{AmountArgs, AssetOf, Labels};
@@ -192,7 +192,12 @@ pub(crate) async fn run(
     chain: &ChainClient,
     command: BridgeCommand,
 ) -> Result<(), Failure> {
-    let open = |args: PeerArgs| context.with_config(args.peer).chain();
+    let open = |args: PeerArgs| match context.with_config(args.peer).chain()? {
+        peer if peer.genesis().id() == chain.genesis().id() => {
+            Err(Failure::usage("--peer names this chain itself").hint("give the other chain's configuration"))
+        }
+        peer => Ok(peer),
+    };
     match command {
         BridgeCommand::Connect { peer, lock, vouchers, symbol, out } => {
             let peer = open(peer)?;
@@ -218,6 +223,10 @@ pub(crate) async fn run(
             let other = open(peer)?;
             let (peer, to) = (other.genesis().id().0.0, to.checked(chain).await?);
             let (_, units) = amount.of(chain, &AssetOf::Id(chain.peer(&peer).await?.asset)).await?;
+            // A sender need not have access to the other chain.
+            if let Err(missing @ ChainError::NotFound(_)) = other.peer(&chain.genesis().id().0.0).await {
+                return Err(missing.into());
+            }
             let timeout_ms = u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX);
             execute(
                 context,

@@ -6,6 +6,7 @@ use clap::Subcommand;
 use schemars::JsonSchema;
 use serde::Serialize;
 use wmall_chain_api::KeyFile;
+use wmall_chain_runtime::point::POINT;
 use wmall_chain_runtime::shielded::{Act, Pool};
 use wmall_client::{AuditedNote, ChainClient, OwnNote, Payment};
 use wmall_ledger::json::Decimal;
@@ -204,14 +205,20 @@ async fn audit(
                 .hint("to allow that, use `wmall chain draft sign`"));
         }
     }
-    let notes =
-        AuditedNote::all_in(&action, key).filter(|_| action.auditor == Some(own)).ok_or_else(|| {
-            Failure::check(
-                "bad_proof",
-                "the draft's amounts are not encrypted to this key, or do not match its commitments",
-            )
-            .hint("use the key of the asset's auditor; if it is, do not sign")
-        })?;
+    if action.auditor != Some(own) {
+        return Err(Failure::usage(
+            action.auditor.map_or("the draft's asset has no auditor".into(), |auditor| {
+                format!("the draft's auditor is {}, and not this key", auditor.address())
+            }),
+        ));
+    }
+    let notes = AuditedNote::all_in(&action, key).ok_or_else(|| {
+        Failure::check(
+            "bad_proof",
+            "the draft's amounts are not encrypted to this key, or do not match its commitments",
+        )
+        .hint("do not sign it")
+    })?;
     if approve {
         key.add_to(&mut draft);
         replace(file, &encode(&draft))?;
@@ -243,9 +250,17 @@ pub(crate) async fn run(
                 Some(auditor) => Some(auditor.checked(chain).await?),
                 None => None,
             };
-            let body = Act::Enable { asset: asset.id(chain).await?, auditor }.body();
+            if let Some(auditor) = &auditor {
+                chain.reader_of(auditor).await?;
+            }
+            let asset = asset.id(chain).await?;
+            let body = Act::Enable { asset, auditor }.body();
             match out {
                 Some(out) => propose(context, chain, body, &out).await,
+                None if chain.table_entry(&POINT, &()).await? == Some(asset) => {
+                    Err(Failure::usage("only the council can allow hidden amounts of POINT")
+                        .hint("draft its decision with --out FILE"))
+                }
                 None => execute(context, chain, body, &args).await,
             }
         }

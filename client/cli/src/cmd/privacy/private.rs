@@ -169,7 +169,7 @@ impl Session {
         }
         ensure_registered(context, &self.chain, &self.key).await?;
         self.step(|collection| Act::Create { collection, bucket: bucket.to_string() }).await?;
-        context.confirm(format!("created collection {}", self.collection));
+        context.confirm(format!("collection {} is ready", self.collection));
         Ok(())
     }
 

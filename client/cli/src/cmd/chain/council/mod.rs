@@ -183,7 +183,8 @@ pub(crate) async fn run(
         CouncilCommand::Sign { sign, force, file } => {
             let (mut decision, key) = (read_decision(&file)?, load(&sign.key)?);
             if decision.unsigned.chain != chain.genesis().id().0.0 {
-                return Err(Failure::usage(format!("{} is a decision for another chain", file.display())));
+                return Err(Failure::usage(format!("{} is a decision for another chain", file.display()))
+                    .hint("choose that chain's configuration with --config"));
             }
             check_member(chain, &key, force).await?;
             if decision.signatures.len() >= usize::from(decision.unsigned.signatures) {
@@ -235,7 +236,7 @@ pub(crate) fn check_signed(transaction: &Transaction) -> Result<(), Failure> {
     }
     let (what, hint) = match transaction.unsigned.sender == wmall_ledger::council() {
         true => ("decision", "have more council members sign it with `wmall chain council sign`"),
-        false => ("draft", "have the others sign it with `wmall chain draft sign`"),
+        false => ("draft", super::draft::how_to_sign(&transaction.unsigned)),
     };
     Err(Failure::check("refused", format!("the {what} has {signed} of {needed} signatures")).hint(hint))
 }
