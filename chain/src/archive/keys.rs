@@ -4,8 +4,8 @@
 //! record to the first free name `keys/EPOCH-SLOT`, which retention then protects. Every validator seals with the first
 //! record that a member has signed, so all of them derive the same files.
 
-use std::collections::BTreeMap;
-use std::ops::Range;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::{Range, RangeInclusive};
 
 use wmall_archive::CHUNK_SIZE;
 use wmall_client::{Client, Download, PutOptions, SealKeys, Source};
@@ -26,9 +26,28 @@ const MAX_KEYS_PER_EPOCH: usize = 4;
 
 /// The epoch and the slot of a record.
 type Place = (Epoch, u32);
-/// The records in the store.
-type Listed = BTreeMap<Place, FileId>;
 type Trusted = BTreeMap<Epoch, Vec<[u8; 32]>>;
+
+/// The records in the store.
+#[derive(Default)]
+struct Listed {
+    files: BTreeMap<Place, FileId>,
+    /// Those that could not be downloaded this time.
+    unread: BTreeSet<Place>,
+}
+
+fn slots_of(epoch: Epoch) -> RangeInclusive<Place> {
+    (epoch, 0)..=(epoch, u32::MAX)
+}
+
+/// Whether the records of `epoch`, which have the keys `passed`, lack its own key or an earlier one of `known`.
+fn is_incomplete(epoch: Epoch, passed: &Trusted, known: &Trusted) -> bool {
+    let lacks = |(of, keys): (&Epoch, &Vec<[u8; 32]>)| {
+        let has = passed.get(of).map_or(&[][..], Vec::as_slice);
+        has.len() < MAX_KEYS_PER_EPOCH && keys.iter().any(|key| !has.contains(key))
+    };
+    !known.contains_key(&epoch) || known.range(..epoch).any(lacks)
+}
 
 fn object((epoch, slot): Place) -> String {
     format!("{PREFIX}{:020}-{slot:010}", epoch.0)
@@ -69,7 +88,7 @@ pub(super) struct Keys<'a> {
 impl Keys<'_> {
     /// Lists the records, and reads the new ones.
     async fn list(&self) -> Result<Listed, ArchiveError> {
-        let (mut listed, mut after) = (Listed::new(), None);
+        let (mut listed, mut after) = (Listed::default(), None);
         loop {
             let (page, more) =
                 within(self.store.list(self.bucket.clone(), PREFIX.into(), after, 1000)).await?;
@@ -79,10 +98,15 @@ impl Keys<'_> {
                     continue;
                 };
                 if entry.record.size <= MAX_RECORD_BYTES && !self.records.has_seen(&file) {
-                    self.records
-                        .add(file, &within(self.store.read(&Source::File(file), MAX_RECORD_BYTES)).await?)?;
+                    match within(self.store.read(&Source::File(file), MAX_RECORD_BYTES)).await {
+                        Ok(bytes) => self.records.add(file, &bytes)?,
+                        Err(error) => {
+                            tracing::warn!(%error, record = %entry.name, "cannot read a key record of the channel");
+                            listed.unread.insert(place);
+                        }
+                    }
                 }
-                listed.insert(place, file);
+                listed.files.insert(place, file);
             }
             if !more {
                 return Ok(listed);
@@ -92,7 +116,7 @@ impl Keys<'_> {
 
     /// Stores a record in its epoch's first free slot, unless another validator takes that slot first.
     async fn put(&self, listed: &Listed, epoch: Epoch, bytes: &[u8]) -> Result<(), ArchiveError> {
-        let slot = (0..u32::MAX).find(|slot| !listed.contains_key(&(epoch, *slot))).unwrap_or_default();
+        let slot = (0..u32::MAX).find(|slot| !listed.files.contains_key(&(epoch, *slot))).unwrap_or_default();
         let object = Some((self.bucket.clone(), ObjectName::new(object((epoch, slot)))?));
         let options = PutOptions {
             object,
@@ -112,15 +136,16 @@ impl Keys<'_> {
         file: FileId,
         range: Option<Range<u64>>,
     ) -> Result<Download, ArchiveError> {
-        self.list().await?;
+        let listed = self.list().await?;
         let keys = Some(self.records.all_keys()).filter(|keys| keys.count() > 0);
         let download =
             within(self.store.get_sealed(file, range, keys.ok_or(ArchiveError::NoKey(None))?)).await?;
-        // While earlier keys are still to come, a file that none of the present ones opens may be a good one.
-        if !self.records.has_history() {
+        // While keys are still to come, a file that none of the present ones opens may be a good one.
+        let missing = (!self.records.has_history()).then_some(Epoch(0));
+        if let Some(epoch) = missing.or(listed.unread.first().map(|(epoch, _)| *epoch)) {
             match within(download.range(0..1)?.next()).await {
                 Err(ArchiveError::Store(error)) if error.is_undecryptable() => {
-                    return Err(ArchiveError::NoKey(Some(Epoch(0))));
+                    return Err(ArchiveError::NoKey(Some(epoch)));
                 }
                 probe => drop(probe?),
             }
@@ -156,21 +181,19 @@ impl Keys<'_> {
         let (epochs, mut listed) = (Epochs::of(ledger)?, self.list().await?);
         // A restore of the store's metadata loses records, and files that can be salvaged still need them.
         for (file, epoch) in self.records.copies() {
-            if !listed.values().any(|stored| *stored == file) {
+            if !listed.files.values().any(|stored| *stored == file) {
                 self.put(&listed, epoch, &self.records.read_copy(&file)?).await?;
                 listed = self.list().await?;
             }
         }
         let (wanted, own) =
             (Epoch(epochs.ends.partition_point(|end| *end < height) as u64), self.records.own_key());
-        let mut known = self.trusted(&listed, &epochs);
+        let mut known = self.trusted(&listed.files, &epochs);
         for epoch in (0..=wanted.0).map(Epoch).filter(|epoch| epochs.members(*epoch).contains(&own)) {
             // A new member may have written an epoch's first record, without the earlier keys.
-            let is_incomplete = epoch == wanted && {
-                let passed = self.trusted(listed.range((epoch, 0)..=(epoch, u32::MAX)), &epochs);
-                known.range(..epoch).any(|(of, _)| !passed.contains_key(of))
-            };
-            if is_incomplete || !known.contains_key(&epoch) {
+            let passed = self.trusted(listed.files.range(slots_of(epoch)), &epochs);
+            if listed.unread.range(slots_of(epoch)).next().is_none() && is_incomplete(epoch, &passed, &known)
+            {
                 known.entry(epoch).or_insert_with(|| vec![wmall_runtime::random::bytes()]);
                 let secrets = known.range(..=epoch).flat_map(|(of, keys)| keys.iter().map(|key| (*of, *key)));
                 self.put(
@@ -180,10 +203,32 @@ impl Keys<'_> {
                 )
                 .await?;
                 listed = self.list().await?;
-                known = self.trusted(&listed, &epochs);
+                known = self.trusted(&listed.files, &epochs);
             }
+        }
+        // The other validators may seal with the key of a record that this one could not read.
+        if let Some(unread) = listed.unread.range(slots_of(wanted)).next() {
+            known = self.trusted(listed.files.range(..unread), &epochs);
         }
         let secret = known.get(&wanted).and_then(|keys| keys.first());
         Ok(SealKeys::new([*secret.ok_or(ArchiveError::NoKey(Some(wanted)))?]))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_record_is_added_until_every_earlier_key_is_passed_on() {
+        let keys = |first: &[u8], has_own: bool| {
+            let own = has_own.then(|| (Epoch(1), vec![[9; 32]]));
+            Trusted::from_iter(
+                own.into_iter().chain([(Epoch(0), first.iter().map(|key| [*key; 32]).collect())]),
+            )
+        };
+        assert!(is_incomplete(Epoch(1), &Trusted::new(), &keys(&[1], false)));
+        let lacks = |passed| is_incomplete(Epoch(1), &keys(passed, true), &keys(&[1, 2], true));
+        assert_eq!([&[][..], &[1], &[2, 1], &[3, 4, 5, 6]].map(lacks), [true, true, false, false]);
     }
 }

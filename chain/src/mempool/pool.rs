@@ -100,15 +100,15 @@ pub(crate) struct Pool {
     over: Vec<TransactionId>,
     /// Weight of the proofs that were taken since the last block.
     proof_weight: u32,
-    /// Lanes whose next transaction has a proof, and waits for the next block.
-    deferred: BTreeSet<Lane>,
+    /// Lanes whose next transaction has a proof, and waits for the next block. They count as `queued`.
+    deferred: Vec<Lane>,
 }
 
 impl Pool {
     /// Creates an empty pool for at most `max` transactions.
     pub(crate) fn new(max: usize) -> Self {
         let (sources, lanes) = (BTreeMap::new(), BTreeMap::new());
-        let (queue, gapped, deferred) = (VecDeque::new(), BTreeSet::new(), BTreeSet::new());
+        let (queue, gapped, deferred) = (VecDeque::new(), BTreeSet::new(), Vec::new());
         Self {
             max,
             count: 0,
@@ -241,7 +241,7 @@ impl Pool {
         self.gapped.remove(&lane);
         let Some(waiting) = self.lanes.get_mut(&lane) else { return };
         let is_ready = waiting.transactions.contains_key(&waiting.next);
-        if is_ready && !waiting.queued && !self.deferred.contains(&lane) {
+        if is_ready && !waiting.queued {
             waiting.queued = true;
             self.queue.push_back(lane);
         } else if !is_ready && !waiting.transactions.is_empty() && !waiting.under_way.contains(&waiting.next)
@@ -320,6 +320,8 @@ impl Pool {
     pub(crate) fn take(&mut self, max_bytes: usize, now: Time) -> Vec<Transaction> {
         // The payload has an 8-byte count, and an 8-byte length before each transaction.
         let (mut taken, mut bytes, mut is_full) = (Vec::new(), 8, false);
+        // Deferred lanes that have had their turn go last.
+        let mut served = Vec::new();
         while !is_full && let Some(lane) = self.queue.pop_front() {
             let Some(waiting) = self.lanes.get_mut(&lane) else { continue };
             waiting.queued = false;
@@ -336,10 +338,10 @@ impl Pool {
                 let weight = Modules.proof_weight(&entry.transaction.unsigned.body);
                 if weight > 0 && self.proof_weight >= PROOF_WEIGHT_PER_BLOCK {
                     waiting.transactions.insert(waiting.next, entry);
-                    self.deferred.insert(lane);
+                    waiting.queued = true;
+                    if gone.is_empty() { &mut self.deferred } else { &mut served }.push(lane);
                     break;
                 }
-                self.proof_weight += weight;
                 let end = entry.transaction.unsigned.valid_until_ms;
                 let is_over = end < now.0;
                 if !is_over {
@@ -347,6 +349,7 @@ impl Pool {
                     waiting.next += 1;
                     waiting.left_until = waiting.left_until.max(end);
                     bytes += entry.bytes + 8;
+                    self.proof_weight += weight;
                 }
                 gone.push((entry, is_over));
                 // An expired transaction blocks its lane until the sender submits a new one with that nonce.
@@ -365,13 +368,14 @@ impl Pool {
                 self.enqueue(lane);
             }
         }
+        self.deferred.append(&mut served);
         taken
     }
 
     /// Lets further proofs be taken.
     pub(crate) fn resume_proofs(&mut self) {
         self.proof_weight = 0;
-        std::mem::take(&mut self.deferred).into_iter().for_each(|lane| self.enqueue(lane));
+        self.queue.extend(self.deferred.drain(..));
     }
 
     /// Removes expired transactions, and rewinds a lane to the state's nonce if all it has in flight has

@@ -1,7 +1,7 @@
 //! The key records of a channel that this validator can open, with a durable copy of each.
 //!
 //! A record is a [`Keyring`] whose version is an epoch and whose readers are that epoch's validators. It has the key of
-//! that epoch and those of all earlier ones, so a new member can read the history, and a former member nothing new.
+//! that epoch and the earlier ones that its signer knows, so a new member can read the history, and a former member nothing new.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Error};
@@ -46,8 +46,13 @@ impl KeyRecords {
             Self { directory: data_dir.join("keys"), subject, key: key.clone(), known: Mutex::default() };
         std::fs::create_dir_all(&this.directory)?;
         for entry in std::fs::read_dir(&this.directory)? {
-            let bytes = std::fs::read(entry?.path())?;
-            this.known().insert(file_id(&bytes[..])?, this.parse(&bytes));
+            let path = entry?.path();
+            let bytes = std::fs::read(&path)?;
+            let file = file_id(&bytes[..])?;
+            // A crash can leave a temporary file.
+            if path.ends_with(file.to_string()) {
+                this.known().insert(file, this.parse(&bytes));
+            }
         }
         Ok(this)
     }
@@ -72,7 +77,8 @@ impl KeyRecords {
 
     /// Remembers a file of the store, and keeps a copy if it is a record for this validator.
     pub(crate) fn add(&self, file: FileId, bytes: &[u8]) -> io::Result<()> {
-        let record = self.parse(bytes);
+        // With another chunk size, the copy could not be stored again under its id.
+        let record = if file_id(bytes)? == file { self.parse(bytes) } else { None };
         // The lock also keeps two tasks from writing one copy.
         let mut known = self.known();
         if record.is_some() {

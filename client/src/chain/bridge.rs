@@ -85,7 +85,12 @@ impl ChainClient {
             return Ok(());
         }
         let ((certified, _), _) = peer.newest_entry(&PEERS.key(&[0; 32])).await?;
-        self.follow_to(peer, key, &certified).await.map(drop)
+        // An idle peer has no block of its new epoch yet.
+        if self.follow_to(peer, key, &certified).await? && certified.is_last_of_its_epoch() {
+            let follow = Act::Follow { peer: peer.genesis.id().0.0, checkpoint: encode(&certified) };
+            self.act(key, follow.body()).await?;
+        }
+        Ok(())
     }
 
     /// Follows `peer` to the epoch of a checkpoint. Returns false if this chain is already beyond that epoch.

@@ -5,13 +5,12 @@ use wmall_proto::health::GatewayReport;
 use wmall_proto::identity::Scope;
 use wmall_proto::rpc::{CallKind, MetadataRequest, Query, Response};
 use wmall_proto::{ErrorCode, NodeName, Role, RpcError, codec};
-use wmall_state::QueryError;
 use wmall_state::command::Command;
 use wmall_transport::Peer;
 
 use super::authorize::{authorize, bucket_read_by};
 use super::caller::{Caller, Via};
-use super::{Service, store_failed};
+use super::{Service, query_failed, store_failed};
 
 impl Service {
     /// Returns the caller and the request that an `ActFor` stands for.
@@ -113,9 +112,6 @@ impl Service {
     /// Fails with `NotFound` if the request reads a bucket that does not exist, as S3 does.
     fn reads_public_bucket(&self, request: &MetadataRequest) -> Result<bool, RpcError> {
         let Some(bucket) = bucket_read_by(request) else { return Ok(false) };
-        self.state.is_public(bucket).map_err(|error| match error {
-            QueryError::Answer(error) => error,
-            QueryError::Store(error) => store_failed(&error),
-        })
+        self.state.is_public(bucket).map_err(query_failed)
     }
 }

@@ -6,10 +6,9 @@ use wmall_proto::identity::Actor;
 use wmall_proto::rpc::batch::check_limit;
 use wmall_proto::rpc::{Query, QueryReply, Response};
 use wmall_proto::{ChunkId, ErrorCode, FileId, Role, RpcError, codec};
-use wmall_state::QueryError;
 
 use super::caller::{Caller, Via};
-use super::{Service, store_failed};
+use super::{Service, query_failed, store_failed};
 
 fn pages(response: &Response) -> Vec<&FilePage> {
     match response {
@@ -96,10 +95,7 @@ impl Service {
             }
             (Query::Grant { .. } | Query::Salvage { .. }, None) => None,
             (Query::Grant { file, first }, Some(issue)) => {
-                let chunks = self.state.chunks_to_grant(file, *first).map_err(|error| match error {
-                    QueryError::Answer(error) => error,
-                    QueryError::Store(error) => store_failed(&error),
-                })?;
+                let chunks = self.state.chunks_to_grant(file, *first).map_err(query_failed)?;
                 self.check_file(caller, file, false)?;
                 Some(self.grant(issue, *file, &chunks))
             }

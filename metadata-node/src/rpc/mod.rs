@@ -283,6 +283,13 @@ fn own_name(peer: &wmall_transport::Peer, claimed: &str) -> Result<(), RpcError>
     Err(RpcError::new(ErrorCode::Denied, reason))
 }
 
+fn query_failed(error: wmall_state::QueryError) -> RpcError {
+    match error {
+        wmall_state::QueryError::Answer(error) => error,
+        wmall_state::QueryError::Store(error) => store_failed(&error),
+    }
+}
+
 fn store_failed(error: &StoreError) -> RpcError {
     tracing::error!(name: "the_view_failed", %error, "cannot read the state database");
     RpcError::internal(error)

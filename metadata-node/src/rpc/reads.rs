@@ -7,11 +7,11 @@ use wmall_proto::identity::Actor;
 use wmall_proto::rpc::{Query, QueryReply, Response, TopologyReply};
 use wmall_proto::status::StopView;
 use wmall_proto::{ErrorCode, NodeName, RpcError};
+use wmall_state::UnavailableDisks;
 use wmall_state::command::Command;
-use wmall_state::{QueryError, UnavailableDisks};
 use wmall_transport::Replier;
 
-use super::{Service, store_failed};
+use super::{Service, query_failed, store_failed};
 
 impl Service {
     pub(super) fn topology(&self, known: u64) -> TopologyReply {
@@ -90,11 +90,7 @@ impl Service {
             }
             query => self.state.query(query, &silent),
         };
-        match answered {
-            Ok(reply) => Ok(Response::Read(reply)),
-            Err(QueryError::Answer(error)) => Err(error),
-            Err(QueryError::Store(error)) => Err(store_failed(&error)),
-        }
+        answered.map(Response::Read).map_err(query_failed)
     }
 
     async fn stop_view(&self, nodes: Vec<NodeName>) -> Result<StopView, RpcError> {

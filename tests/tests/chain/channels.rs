@@ -199,7 +199,10 @@ fn point_crosses_to_a_side_chain_and_back_or_is_refunded() {
     locked("300000");
 
     // The relay carries the end of an epoch too.
-    side.enact("chain council parameters --set max_batches=32");
+    side.enact("chain council seats");
+    wait_until("the main chain trusts the next epoch", LONG, || {
+        relayed() == [0, 0] && cluster.json(&words("bridge ls"))["peers"][0]["epoch"] == 1
+    });
     send(&side, &main, (&alice, &relay), "--amount 10");
     send(&main, &side, (&alice, &alice), "--amount 5 --ttl 1ms");
     assert_eq!(relayed(), [1, 1]);
@@ -208,8 +211,10 @@ fn point_crosses_to_a_side_chain_and_back_or_is_refunded() {
     let point = cluster.json(&words("asset show POINT"))["id"].as_u64().unwrap();
     assert_eq!([&alice, &relay].map(|user| user.balance(&cluster, point)), [700_000, 100_000]);
 
-    assert!(
-        wmall_tests::wmall(&["devnet", "down", "--dir", cluster.folder().to_str().unwrap()]).status.success()
-    );
-    assert!(!cluster.folder().join("channels").exists());
+    // No file of the channel keeps another devnet from starting in the same directory.
+    for command in ["down", "up --detach --metadata 1 --data 3 --validators 4 --channels 1"] {
+        let done =
+            wmall_tests::wmall(&words(&format!("devnet {command} --dir {}", cluster.folder().display())));
+        assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
+    }
 }

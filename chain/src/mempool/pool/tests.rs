@@ -193,8 +193,8 @@ fn proofs_beyond_a_share_of_the_block_wait_and_let_others_pass() {
         proof: none(),
     };
     let (mut pool, body) = (Pool::new(100), Act::Move(action).body());
-    for nonce in 0..40 {
-        let mut proven = transaction(1, nonce);
+    for (sender, nonce) in (0..40).map(|nonce| (1, nonce)).chain([(3, 0)]) {
+        let mut proven = transaction(sender, nonce);
         proven.unsigned.body = body.clone();
         add(&mut pool, proven, 0).unwrap();
     }
@@ -202,5 +202,6 @@ fn proofs_beyond_a_share_of_the_block_wait_and_let_others_pass() {
     add(&mut pool, transaction(2, 0), 0).unwrap();
     assert_eq!(taken(&mut pool, 1 << 20), [(2, 0)]);
     pool.resume_proofs();
-    assert_eq!(taken(&mut pool, 1 << 20).len(), 8);
+    let rest = taken(&mut pool, 1 << 20);
+    assert_eq!((rest.len(), rest[0]), (9, (3, 0)));
 }
