@@ -3,16 +3,15 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help demo test test-all test-real test-deploy s3-conformance quick check fix audit bench bench-chain soak vectors fuzz dist tools test-tools sdk-tools deploy-tools peers codecs
+.PHONY: help demo build one compat docs record-chains check-rust check-scripts test test-all test-real test-deploy s3-conformance quick check fix audit bench bench-chain soak vectors fuzz dist tools test-tools sdk-tools deploy-tools peers codecs
 
 # TLS seeds its random numbers from the operating system. The library's default, CPU jitter, costs every process 70 ms.
 export AWS_LC_SYS_NO_JITTER_ENTROPY := 1
 
-CARGO   ?= cargo
+export CARGO ?= cargo
 PROFILE := --profile ci
-# Build binaries and tests together. Separate builds would compile most crates twice, because the tests
-# enable extra features.
-ALL     := --workspace --tests --bin wmall --bin byzantine_node --bin older_node
+# The crates as they are released. The others enable features for tests.
+RELEASED := --workspace --exclude wmall-tests --exclude wmall-benches --exclude wmall-rbft-sim --exclude wmall-codegen
 BIN     := $(CURDIR)/target/ci/wmall
 RELEASE := $(CURDIR)/target/release/wmall
 DENY    := 0.20.2
@@ -27,18 +26,23 @@ TOOLS   := $(CURDIR)/target/tools
 DATA    ?=
 # invoices.csv of the Online Retail data set. If it exists, `make test-real` imports it, and replays the first month of
 # the files next to it in the mall. `make soak` replays the year. See docs/testing.md.
-INVOICES ?= $(wildcard $(DATA)/../retail/invoices.csv)
-# Earlier releases for `make soak`: OLD for mixed-version tests, FIRST for migration tests.
+INVOICES ?= $(if $(DATA),$(wildcard $(DATA)/../retail/invoices.csv))
+# The last release, and its directory in tests/releases.
+LAST    := 929e7272
+LAST_DIR := v0_2_0
+# An earlier release and its binary, for `make bench BENCH=older`.
 OLD     ?= 11ddd0a
-FIRST   := 2de30fd
-OLDER   := $(CURDIR)/target/older
-# Release build of OLD, for `make bench BENCH=older`.
-OLD_BIN ?= $(OLDER)/$(OLD)-release/wmall
-RUN      = CARGO=$(CARGO) WMALL_BIN=$(BIN) ./tests/run.sh
+OLD_BIN ?= $(CURDIR)/target/older/$(OLD)-release/wmall
+RUN      = WMALL_DATA=$(abspath $(DATA)) WMALL_INVOICES=$(abspath $(INVOICES)) ./tests/run.sh
+# The tiers of `make one`, and those that `make test-all` runs after `make test`.
+one: TIERS ?= test
+test-all: TIERS ?= test-all
 # Iteration counts and first seed for `make soak`.
 ROUNDS  ?= 200
 CUTS    ?= 2000
 HISTORIES ?= 500000
+LEDGERS ?= 35000
+MESSAGES ?= 3000000
 SEEDS   ?= 20000
 FROM    ?= 0
 
@@ -46,59 +50,82 @@ help: ## List the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 12
 
 demo: tools ## Start a local cluster, upload files, kill a node, then download and verify them
-	$(CARGO) build --profile demo -p wmall-cli
-	$(CURDIR)/target/demo/wmall devnet demo $(FILES)
+	./tests/cargo.sh build --workspace --bin wmall
+	$(BIN) devnet demo $(FILES)
 
-test: tools check ## Run lints, unit tests, a short simulation and the main cluster tests (no root needed)
-	$(CARGO) build $(PROFILE) $(ALL)
-	$(CARGO) test $(PROFILE) --workspace --doc --quiet
-	$(RUN) test
+build: tools # Build the programs and all tests
+	./tests/build.sh >/dev/null
+
+test: tools ## Run unit tests, a short simulation and the main cluster tests (no root needed)
+	@$(RUN) test
+
+# The pattern passes through the environment, so that neither make nor the shell expands it.
+unexport T
+one codecs record-chains: export CARGO_INCREMENTAL ?= 1
+one: export PATTERN := $(value T)
+one: ## Build and run only the tests whose names match: make one T=PATTERN [TIERS=test,test-all,soak]
+	@test -n "$$PATTERN" || { echo "T is not set; usage: make one T=PATTERN" >&2; exit 2; }
+	@$(RUN) $(TIERS) "$$PATTERN"
 
 test-all: test-tools test ## Run `make test`, then the tests that need external programs or root
-	$(TOOLS)/s3/bin/ruff check --no-cache tests/s3 tests/sdk tests/retail client/python
-	cd client/python && $(TOOLS)/python/bin/mypy --cache-dir $(TOOLS)/mypy src
-	client/js/node_modules/.bin/tsc --noEmit -p client/js
-	client/js/node_modules/.bin/eslint -c client/js/eslint.config.js client/js tests/sdk tests/browser/*.mjs
-	$(RUN) test-all
+	./tests/older.sh $(LAST)
+	@$(RUN) $(TIERS)
 
 test-real: tools $(if $(INVOICES),sdk-tools) ## Upload, download and verify your own files: make test-real DATA=directory
 	@test -n "$(DATA)" || { echo "DATA is not set; usage: make test-real DATA=directory" >&2; exit 2; }
-	$(CARGO) build $(PROFILE) $(ALL)
-	WMALL_BIN=$(BIN) WMALL_DATA=$(abspath $(DATA)) \
-	  $(CARGO) test $(PROFILE) --workspace --test real_data -- --ignored --nocapture
-	$(if $(INVOICES),WMALL_BIN=$(BIN) WMALL_INVOICES=$(abspath $(INVOICES)) \
-	  $(CARGO) test $(PROFILE) --workspace --test chain -- --ignored --nocapture a_real_)
+	@$(RUN) real
 
-test-deploy: deploy-tools ## Test the Debian package, containers, Helm chart and scripts (needs root)
+test-deploy: deploy-tools build ## Test the Debian package, containers, Helm chart and scripts (needs root)
 	@# Reuses the test binary. `make dist` builds the release binary.
-	$(CARGO) build $(PROFILE) $(ALL)
 	PATH="$(TOOLS)/helm/bin:$(TOOLS)/kube/bin:$(TOOLS)/hadolint/bin:$$PATH" ./deploy/test.sh $(BIN)
 
 s3-conformance: tools ## Run a checkout of ceph/s3-tests against a gateway: make s3-conformance S3TESTS=directory
 	@test -f "$(S3TESTS)/pytest.ini" || { echo "usage: make s3-conformance S3TESTS=checkout-of-ceph/s3-tests" >&2; exit 2; }
-	$(CARGO) build $(PROFILE) $(ALL)
+	./tests/cargo.sh build --workspace --bin wmall
 	python3 -m venv $(TOOLS)/s3-tests
 	$(TOOLS)/s3-tests/bin/pip install -q -r "$(S3TESTS)/requirements.txt" -c tests/s3/requirements.txt pytest-timeout
 	PATH="$(TOOLS)/s3-tests/bin:$$PATH" ./tests/s3/conformance.sh $(BIN) "$(S3TESTS)" target/s3-conformance
 
-quick: ## Run lints and the fast tests, without cluster tests or simulation
-	$(CARGO) fmt --all --check
-	$(CARGO) clippy $(PROFILE) --workspace --all-targets -- -D warnings
-	$(CARGO) test $(PROFILE) --workspace --exclude wmall-tests --exclude wmall-rbft-sim
-	$(CARGO) test $(PROFILE) --workspace --test repository
+quick: tools ## Run the fast tests, without cluster tests or simulation
+	@$(RUN) test '^(wmall|repository)'
 
-check: ## Check formatting, lints and rustdoc links without changing files
+check: check-rust check-scripts compat ## Check formatting, lints, types, rustdoc and the public API without changing files
+
+check-rust:
 	$(CARGO) fmt --all --check
 	$(CARGO) clippy $(PROFILE) --workspace --all-targets -- -D warnings
-	$(CARGO) clippy $(PROFILE) -p wmall-cli -- -D warnings # as released, without test-only features
-	RUSTDOCFLAGS="-D warnings" $(CARGO) doc $(PROFILE) --workspace --no-deps --quiet
+
+check-scripts: sdk-tools
+	$(TOOLS)/python/bin/ruff check --no-cache tests/s3 tests/sdk tests/retail tests/compat tests/releases client/python
+	cd client/python && $(TOOLS)/python/bin/mypy --cache-dir $(TOOLS)/mypy src ../../tests/compat
+	client/js/node_modules/.bin/tsc --noEmit -p client/js
+	client/js/node_modules/.bin/eslint -c client/js/eslint.config.js client/js tests/sdk tests/compat tests/releases tests/browser/*.mjs
+
+docs: # Check the code without the features for tests. Rustdoc reuses that work, checks its links, and writes JSON.
+	$(CARGO) check $(PROFILE) $(RELEASED) --color never 2>&1 | awk '{ print } /^warning: .* generated / { found = 1 } END { exit found }'
+	rm -f target/doc/*.json
+	RUSTDOC=$(CURDIR)/tests/compat/rustdoc.sh RUSTDOCFLAGS="-D warnings" $(CARGO) doc $(PROFILE) $(RELEASED) --no-deps --quiet
+
+compat: docs ## Compare the public Rust API with the last release
+	python3 -B tests/compat/api.py target/doc tests/releases/$(LAST_DIR)
+
+record-chains: ## Record the ledger's test chains under an unreleased protocol: make record-chains PROTOCOL=4
+	@test -n "$(PROTOCOL)" || { echo "PROTOCOL is not set; usage: make record-chains PROTOCOL=4" >&2; exit 2; }
+	rm -rf target/recordings
+	@# Tests that expect another protocol fail here. Their chains are recorded up to that point.
+	tests=$$(./tests/build.sh ^wmall_chain_runtime:: | cut -f2); \
+	for first in $$(($(PROTOCOL) - 1)) $(PROTOCOL); do \
+	  WMALL_RECORD=$$first WMALL_LEDGERS=30 "$$tests" --skip recorded:: --skip golden:: >/dev/null || true; \
+	done; \
+	WMALL_PROTOCOL=$(PROTOCOL) "$$tests" --ignored select_recordings && "$$tests" recorded::
 
 fix: ## Apply automatic lint and formatting fixes
 	$(CARGO) clippy $(PROFILE) --workspace --all-targets --fix --allow-dirty
 	$(CARGO) fmt --all
 
 codecs: ## Generate the codecs of the Python and TypeScript SDKs from the Rust types
-	WMALL_REWRITE=1 $(CARGO) test $(PROFILE) --workspace --test codecs
+	./tests/cargo.sh build --workspace --bin wmall-codegen
+	target/ci/wmall-codegen
 
 audit: ## Check the licences, sources and bans of all dependencies
 	@command -v cargo-deny >/dev/null || test -x $(TOOLS)/bin/cargo-deny \
@@ -109,7 +136,7 @@ audit: ## Check the licences, sources and bans of all dependencies
 
 bench: tools $(PEERS) ## Run benchmarks and their baselines; results are in docs/benchmarks.md
 	$(CARGO) build --release -p wmall-cli
-	$(if $(filter older,$(BENCH)),test -x $(OLD_BIN) || PROFILE=release ./tests/older.sh $(OLD) $(OLD_BIN))
+	$(if $(filter older,$(BENCH)),test -x $(OLD_BIN) || PROFILE=release ./tests/older.sh $(OLD))
 	PATH="$(TOOLS)/peers/bin:$$PATH" WMALL_BIN=$(RELEASE) WMALL_OLD_BIN=$(OLD_BIN) \
 	  $(CARGO) run --release -p wmall-benches $(if $(filter peers batches gateway ranges state,$(BENCH)),--features peers) -- $(BENCH)
 
@@ -130,18 +157,28 @@ vectors: ## Check the test vectors of docs/formats.md with an independent implem
 	@test -d $(TOOLS)/vectors || python3 -m pip install -q --only-binary :all: --target $(TOOLS)/vectors -r tests/vectors/requirements.txt
 	for name in receipts consensus ledger; do PYTHONPATH=$(TOOLS)/vectors python3 -B tests/vectors/$$name.py; done
 
-soak: test-tools vectors ## Run the long tests and cluster test variants; results are in docs/testing.md
-	$(CARGO) build $(PROFILE) $(ALL)
-	for commit in $(OLD) $(FIRST); do test -x $(OLDER)/$$commit/wmall || ./tests/older.sh $$commit $(OLDER)/$$commit/wmall; done
-	WMALL_OLD_BIN=$(OLDER)/$(OLD)/wmall WMALL_FIRST_BIN=$(OLDER)/$(FIRST)/wmall WMALL_ROUNDS=$(ROUNDS) $(RUN) soak
-	for tier in test test-all; do WMALL_DEVNET_IP=::1 $(RUN) $$tier; done
+SOAKS := $(addprefix soak-,tests ipv6 power linearizable kills models retail seeds)
+.PHONY: $(SOAKS)
+soak: vectors $(SOAKS) ## Run the long tests and cluster test variants; docs/testing.md has the pieces and results
+$(SOAKS): test-tools
+$(SOAKS): export WMALL_LOGS = $(CURDIR)/target/test-logs/$@
+
+soak-tests:
+	WMALL_ROUNDS=$(ROUNDS) $(RUN) soak
+soak-ipv6:
+	WMALL_DEVNET_IP=::1 $(RUN) test,test-all
+soak-power:
 	WMALL_CUTS=$(CUTS) $(RUN) test-all '^power::fifty'
+soak-linearizable:
 	WMALL_RUNS=$(ROUNDS) $(RUN) test-all '^linearizable'
+soak-kills:
 	WMALL_KILLS=$(ROUNDS) $(RUN) test '^chain::acknowledged'
-	WMALL_HISTORIES=$(HISTORIES) WMALL_ROUNDS=$(ROUNDS) WMALL_LEDGERS=35000 WMALL_MESSAGES=3000000 \
-	  $(RUN) test '^wmall_(state|chain|chain_runtime)$$|^rbft::any_message'
-	$(if $(INVOICES),WMALL_BIN=$(BIN) WMALL_INVOICES=$(abspath $(INVOICES)) WMALL_UNTIL=2012 \
-	  $(CARGO) test $(PROFILE) --workspace --test chain -- --ignored --nocapture retail::)
+soak-models:
+	WMALL_HISTORIES=$(HISTORIES) WMALL_ROUNDS=$(ROUNDS) WMALL_LEDGERS=$(LEDGERS) WMALL_MESSAGES=$(MESSAGES) \
+	  $(RUN) test '^wmall_(state|chain|chain_runtime)::|^rbft::any_message'
+soak-retail:
+	WMALL_UNTIL=2012 $(RUN) real '^chain::retail::'
+soak-seeds:
 	rm -f target/soak.txt
 	WMALL_SEEDS=$(SEEDS) WMALL_FROM=$(FROM) WMALL_SUMMARY=$(CURDIR)/target/soak.txt $(RUN) test '^rbft::no_seed'
 	cat target/soak.txt

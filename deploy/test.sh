@@ -68,6 +68,8 @@ for _ in first second; do
 done
 
 says tarball and Debian package
+# The default compression takes a minute for each package of the large test binary.
+export DPKG_DEB_COMPRESSOR_LEVEL=0
 ./deploy/dist.sh "$program" "$work/out"
 (cd "$work/out" && sha256sum --quiet -c SHA256SUMS)
 package=$(echo "$work"/out/*.deb)
@@ -99,7 +101,7 @@ await inside wmall --config /tmp/net/client.toml status || { cat "$work/installe
 # Upgrading the package must leave the node running.
 dpkg-deb -R "$package" "$work/next"
 sed -i 's/^Version: .*/Version: 99.0.0/' "$work/next/DEBIAN/control"
-dpkg-deb --root-owner-group -b "$work/next" "$root/next.deb" >/dev/null
+dpkg-deb --root-owner-group -Znone -b "$work/next" "$root/next.deb" >/dev/null
 inside dpkg -i /next.deb >/dev/null
 inside dpkg -s wmall-store | grep -qx 'Version: 99.0.0'
 inside wmall --config /tmp/net/client.toml status >/dev/null

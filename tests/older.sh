@@ -1,14 +1,38 @@
 #!/usr/bin/env bash
-# Builds the `wmall` binary of an earlier release: `tests/older.sh COMMIT FILE`. PROFILE names the Cargo profile.
+# Builds an earlier release from the Git history: `tests/older.sh COMMIT`. target/older/COMMIT then has its `source`, its
+# `wmall` and, for 0.2.0, the `program` of tests/releases/ on its SDK. With PROFILE=release, the directory is
+# COMMIT-release, and the build is that of a release.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-source=$(mktemp -d)
-trap 'git worktree remove --force "$source"' EXIT
-git worktree add --quiet --detach "$source" "$1"
-export CARGO_TARGET_DIR=$PWD/target/older/build
-# The first release has no `demo` profile.
-profile=${PROFILE:-demo} built=${PROFILE:-demo}
-grep -q '^\[profile.demo]' "$source/Cargo.toml" || profile=dev built=debug
-(cd "$source" && "${CARGO:-cargo}" build --locked --profile "$profile" -p wmall-cli)
-install -D "$CARGO_TARGET_DIR/$built/wmall" "$2"
-rm -rf "$CARGO_TARGET_DIR"
+repository=$PWD
+out=$PWD/target/older/$1${PROFILE:+-$PROFILE}
+if [ -x "$out/wmall" ]; then exit; fi
+# Concurrent tests may need the same release.
+exec 9<tests/older.sh
+flock 9
+if [ -x "$out/wmall" ]; then exit; fi
+if ! git cat-file -e "$1^{commit}" 2>/dev/null; then
+  echo "SKIPPED: this checkout lacks commit $1; try \`git fetch --unshallow\`" >&2
+  exit
+fi
+rm -rf "$out"
+mkdir -p "$out/source"
+# Two releases share a version number, and Cargo tells their sources apart only by the files' times.
+git archive "$1" | tar -x --touch -C "$out/source"
+cd "$out/source"
+export AWS_LC_SYS_NO_JITTER_ENTROPY=1 WMALL_COMMIT=$1 CARGO_TARGET_DIR=$out/build CARGO_INCREMENTAL=0
+targets=(-p wmall-cli)
+if [ -z "${PROFILE:-}" ]; then
+  # With the current profile, the test build's dependencies are reused. The release's own crates are not optimised.
+  export CARGO_BUILD_BUILD_DIR=$repository/target
+  sed -i '/^\[profile/,$d' Cargo.toml
+  sed -n '/^\[profile/,$p' "$repository/Cargo.toml" | grep -v '^wmall-' >>Cargo.toml
+  sed -n 's/^name = "\(wmall-.*\)"/[profile.ci.package.\1]\nopt-level = 0/p' Cargo.lock >>Cargo.toml
+  if [ "$1" = 929e7272 ]; then cp "$repository/tests/releases/v0_2_0/program.rs" client/examples/; fi
+  targets=(--workspace --bin wmall --examples)
+fi
+"${CARGO:-cargo}" build --locked --profile "${PROFILE:-ci}" "${targets[@]}"
+if [ -e client/examples/program.rs ]; then cp ../build/*/examples/program ..; fi
+cp ../build/*/wmall ../wmall.new
+mv ../wmall.new ../wmall
+rm -rf ../build

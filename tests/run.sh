@@ -1,78 +1,83 @@
 #!/usr/bin/env bash
-# Runs one tier of tests: `tests/run.sh test|test-all|soak [PATTERN]`. WMALL_BIN names the program under test.
+# Builds and runs tests: `tests/run.sh TIER[,TIER...] [PATTERN]`, with the tiers `test`, `test-all`, `soak` and `real`.
 #
 # A test belongs to `test` unless it has `#[ignore = "TIER: reason"]`. Each cluster test is a job, and so is each
-# crate's set of unit tests. Cluster tests mostly wait, so WMALL_LANES jobs (default 3) run concurrently.
+# crate's set of unit tests. Cluster tests mostly wait, so WMALL_LANES jobs (default 4) run concurrently.
+# WMALL_SHARE=I/N selects every Nth test of `soak`, from the Ith on. WMALL_BIN replaces the program under test.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-# As in the Makefile; another value would rebuild most crates.
-export AWS_LC_SYS_NO_JITTER_ENTROPY=1
-export tier=$1 logs=$PWD/target/test-logs/$1
-pattern=${2:-}
-rm -rf "$logs"
+target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+export tiers=${1:?usage: tests/run.sh TIER[,TIER...] [PATTERN]} pattern=${2:-}
+export logs=${WMALL_LOGS:-$target/test-logs/${tiers//,/+}} WMALL_BIN=${WMALL_BIN:-$target/ci/wmall}
+awk 'BEGIN { exit ("" ~ ENVIRON["pattern"]) > 1 }' || { echo "'$pattern' is not a regular expression" >&2; exit 2; }
 mkdir -p "$logs"
+rm -f "$logs"/*.log "$logs/times"
 
-# Prints `DIRECTORY BINARY` for each test binary, building it if necessary.
-binaries() {
-  "${CARGO:-cargo}" build --profile ci --workspace --tests --message-format json-render-diagnostics \
-    | sed -nE 's/.*"manifest_path":"([^"]*)\/Cargo.toml".*"test":true\},"features".*"executable":"([^"]*)".*/\1\t\2/p'
-}
-
-# Prints `NAME REASON` for each test of a binary that is in the tier.
+# Prints `NAME TIER REASON` for each test of a binary.
 tests_of() {
   local ignored
   mapfile -t ignored < <("$1" --list --ignored | sed -n 's/: test$//p')
-  if [ "$tier" = test ]; then
-    "$1" --list | sed -n 's/: test$//p' | { grep -vxFf <(printf '%s\n' "${ignored[@]}") || true; }
-  elif [ ${#ignored[@]} != 0 ]; then
+  "$1" --list | sed -n 's/: test$//p' | { grep -vxFf <(printf '%s\n' "${ignored[@]}") || true; } | sed 's/$/\ttest\t-/'
+  if [ ${#ignored[@]} != 0 ]; then
     # Without --ignored, this runs nothing and prints the reasons.
-    "$1" --exact "${ignored[@]}" | sed -nE "s/^test (\S+) \.\.\. ignored, $tier: /\1 /p"
+    "$1" --exact "${ignored[@]}" | sed -nE 's/^test (\S+) \.\.\. ignored, ([a-z-]+): /\1\t\2\t/p'
   fi
 }
 
-# Prints `JOB DIRECTORY BINARY TEST REASON` for each job. The test `-` stands for all that are not ignored.
+# Prints `JOB TIER REASON DIRECTORY PROGRAM ARGUMENTS` for each job.
 list_jobs() {
   while IFS=$'\t' read -r directory binary; do
-    name=$(basename "${binary%-*}")
-    if [ "$tier" = test ] && [[ $directory != */tests && $name != rbft || $name = repository ]]; then
-      printf '%s\t%s\t%s\t-\n' "$name" "$directory" "$binary"
-      continue
-    fi
-    tests_of "$binary" | while read -r test reason; do
-      printf '%s\t%s\t%s\t%s\t%s\n' "$name::$test" "$directory" "$binary" "$test" "$reason"
-    done
+    tests_of "$binary" | awk -F '\t' -v OFS='\t' -v name="$(basename "${binary%-*}")" -v place="$directory\t$binary" '
+      { job = name == "cluster" ? $1 : name "::" $1 }
+      job !~ ENVIRON["pattern"] || !index("," ENVIRON["tiers"] ",", "," $2 ",") { next }
+      $2 == "test" && name != "cluster" && name != "rbft" { together = together " " $1; next }
+      { print job, $2, $3, place, "--include-ignored --nocapture --exact " $1 }
+      END { if (together) print name, "test", "-", place, "--exact" together }'
   done <"$logs/binaries"
+  if [[ -z $pattern && ,$tiers, = *,test,* ]]; then
+    printf '%s\ttest\t-\t.\t%s\t%s\n' codecs "$target/ci/wmall-codegen" --check doctests tests/cargo.sh 'test --workspace --doc'
+  fi
 }
 
 # shellcheck disable=SC2317 # xargs calls it.
 run() {
-  local job directory binary test outcome=ok start=$SECONDS select=()
-  IFS=$'\t' read -r job directory binary test _ <<<"$1"
-  [ "$test" = - ] || select=(--include-ignored --exact "$test" --nocapture)
+  local job tier directory program arguments outcome=ok start=$SECONDS
+  IFS=$'\t' read -r job tier _ directory program arguments <<<"$1"
   # Background jobs of a shell ignore SIGINT, which some tests send.
-  (cd "$directory" && exec env --default-signal=INT "$binary" "${select[@]}") >"$logs/$job.log" 2>&1 </dev/null \
-    || outcome=FAILED
-  printf '%5d s  %-6s %s\n' $((SECONDS - start)) $outcome "$job" | tee -a "$logs/times"
-  if [ "$tier" = soak ]; then cat "$logs/$job.log"; fi
+  # shellcheck disable=SC2086 # The arguments are separate words.
+  if ! (cd "$directory" && exec env --default-signal=INT "$program" $arguments) >"$logs/$job.log" 2>&1 </dev/null; then
+    outcome=FAILED
+  elif grep -q '^SKIPPED: ' "$logs/$job.log"; then
+    outcome=SKIPPED
+  fi
+  printf '%5d s  %-7s %s\n' $((SECONDS - start)) $outcome "$job" | tee -a "$logs/times"
+  if [[ $tier = soak || $tier = real ]]; then cat "$logs/$job.log"; fi
 }
 export -f run
 # shellcheck disable=SC2016 # The inner shell expands it.
 in_lanes() { xargs -r -d '\n' -n 1 -P "$1" bash -c 'run "$1"' run; }
 
-binaries >"$logs/binaries"
+tests/build.sh "$pattern" >"$logs/binaries"
+SECONDS=0
 # The longest jobs start first, so that the workers finish at about the same time.
-list_jobs | awk -F '\t' -v pattern="$pattern" '$1 ~ pattern { print ($1 ~ /^(monitoring|readme|archive|crash|upgrade|capacity|chain::sdk|chain::explorer|wmall_chain$)/ ? 0 : 1) "\t" $0 }' \
+list_jobs | LC_ALL=C sort | awk -F '\t' -v share="${WMALL_SHARE:-0/1}" '
+  BEGIN { split(share, part, "/") }
+  $2 == "soak" && soaks++ % part[2] != part[1] % part[2] { next }
+  { print ($2 != "test" || $1 ~ /^(archive|crash|upgrade|capacity|releases|wmall_(chain|chain_runtime|state)$)/ ? 0 : 1) "\t" $0 }' \
   | sort -s -k1,1n | cut -f2- >"$logs/jobs"
-test -s "$logs/jobs" || { echo "no test of the tier $tier matches '$pattern'" >&2; exit 2; }
+test -s "$logs/jobs" || { echo "no test of $tiers matches '$pattern'; docs/testing.md explains names and tiers" >&2; exit 2; }
 
 # Tests that need root run one at a time: a new namespace copies all mounts, and would keep a file system mounted
 # during another test's simulated power loss (tests/src/power.rs).
 sed -n '/\tneeds root/p' "$logs/jobs" | in_lanes 1 &
-sed '/\tneeds root/d' "$logs/jobs" | in_lanes "${WMALL_LANES:-3}"
+sed '/\tneeds root/d' "$logs/jobs" | in_lanes "${WMALL_LANES:-4}"
 wait $!
 
 mapfile -t failed < <(awk '$3 == "FAILED" { print $4 }' "$logs/times")
+mapfile -t skipped < <(awk '$3 == "SKIPPED" { print $4 }' "$logs/times")
 for job in "${failed[@]}"; do printf '\n== %s\n' "$job" && cat "$logs/$job.log"; done
-printf '\n%s: %d jobs in %d s, %d failed. Logs are in %s\n' "$tier" "$(wc -l <"$logs/times")" $SECONDS ${#failed[@]} "$logs"
-printf '%s\n' "${failed[@]}"
+printf '\n%s: %d jobs in %d s, %d failed, %d skipped. Logs are in %s\n' \
+  "$tiers" "$(wc -l <"$logs/times")" $SECONDS ${#failed[@]} ${#skipped[@]} "$logs"
+for job in "${skipped[@]}"; do sed -n "s/^SKIPPED: /SKIPPED $job: /p" "$logs/$job.log" | sort -u; done
+for job in "${failed[@]}"; do echo "FAILED $job"; done
 [ ${#failed[@]} = 0 ] && [ "$(wc -l <"$logs/times")" = "$(wc -l <"$logs/jobs")" ]

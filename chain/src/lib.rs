@@ -21,6 +21,7 @@ mod node;
 mod proofs;
 mod rpc;
 mod signatures;
+mod spawn;
 mod status;
 mod storage;
 mod sync;

@@ -83,8 +83,8 @@ impl WorkerPool {
             work()
         };
         match &self.runtime {
-            Some(runtime) => runtime.spawn_blocking(work).await,
-            None => tokio::task::spawn_blocking(work).await,
+            Some(runtime) => crate::spawn::blocking_on(runtime.handle().clone(), work).await,
+            None => crate::spawn::blocking(work).await,
         }
     }
 }

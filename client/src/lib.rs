@@ -32,53 +32,8 @@
 //! # Ok(()) }
 //! ```
 
-#![warn(missing_docs)]
-
-mod admin;
-mod batch;
-mod bucket_cache;
-mod chain;
-mod check;
-mod combiner;
-mod config;
-mod delivery;
-mod deprecated;
-mod error;
-mod gateway;
-mod get;
-mod grants;
-mod identity;
-mod latency;
-mod many;
-mod map;
-mod namespace;
-mod passes;
-mod private;
-mod put;
-mod queues;
-mod running;
-mod seal;
-mod sealed;
-mod store;
-mod verify;
-
-pub use chain::{
-    Acknowledged, Audited, CHAIN_CHECKS, CHAIN_PROMISES, ChainAccess, ChainClient, ChainConfig, ChainError,
-    ChainPromise, Claim, Executed, Following, IngestedFile, MallError, Proven, RecordError, Recording,
-    SendError, StatementProof, TransactionStatus, chain_health, finding_codes, halt_of, harm_of_deletion,
-    harm_of_membership, harm_of_stop, verify_proof_file,
-};
-pub use chain::{AuditedNote, CredentialFile, OwnNote, Payment, Provable, Relayed};
-pub use config::ClientConfig;
-pub use delivery::SealedAddress;
+#[doc(inline)]
+pub use wmall_client_chain::*;
 #[allow(deprecated)]
-pub use deprecated::Store;
-pub use error::ClientError;
-
-pub use get::{Download, Source};
-pub use private::{Disclosure, MAX_PRIVATE_BYTES, PrivateError, PrivateRecords};
-pub use put::{BeforeCommit, ObjectWriter, PutOptions, PutSummary};
-pub use seal::{Keyring, Opener, ReaderId, ReaderKey, SEGMENT, SealKeys, Sealer, content_size, sealed_size};
-pub use sealed::KeyringChange;
-pub use store::{Client, Progress};
-pub use verify::{VerifyReport, VerifyTrouble};
+#[doc(inline)]
+pub use wmall_client_store::*;

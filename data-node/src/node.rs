@@ -109,7 +109,7 @@ async fn run_node(config: Config, shutdown: Shutdown) -> Result<(), RunError> {
     };
     wmall_runtime::files::show_limit(&metrics, file_limit)?;
     let (scrub_load, scrub_metrics) = (load.clone(), ScrubMetrics::new(&metrics)?);
-    let calls = metrics.calls(&CallKind::ALL.map(CallKind::as_str))?;
+    let calls = metrics.calls(&Vec::from_iter(CallKind::EVERY.iter().map(|kind| kind.as_str())))?;
     let ops = DataOps::new(disks.clone(), endpoint.clone(), ready, &metrics)?;
     let telemetry = Telemetry::new(ops, metrics);
     let grants = Arc::new(GrantKeys::new(metadata.clone(), config.raw.identity_dir.clone()));

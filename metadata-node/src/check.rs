@@ -1,6 +1,6 @@
 //! Read-only checks for problems that would prevent a metadata node from starting.
 
-use wmall_client::ChainClient;
+use wmall_client_light::Network;
 use wmall_proto::Role;
 use wmall_runtime::listeners;
 use wmall_runtime::tls::Tls;
@@ -25,7 +25,7 @@ pub fn check(config: &Config) -> Result<bool, Box<dyn std::error::Error>> {
     raw.ops.iter().try_for_each(|ops| ops.check_files())?;
     if let Some(dashboard) = &raw.dashboard {
         dashboard.tls.clone().map(Tls::new).transpose()?;
-        dashboard.chain.as_ref().map(|chain| ChainClient::new(chain, Default::default())).transpose()?;
+        dashboard.chain.as_ref().map(|chain| Network::open(chain, Default::default())).transpose()?;
     }
     Ok(load_born(config)?.is_some())
 }

@@ -4,7 +4,7 @@
 //! absent on other members, so a sum over all members counts everything once.
 
 use prometheus::{Gauge, GaugeVec, IntGauge, IntGaugeVec};
-use wmall_client::{CHAIN_CHECKS, finding_codes};
+use wmall_client_light::{CHAIN_CHECKS, finding_codes};
 use wmall_proto::capacity::CapacityLevel;
 use wmall_proto::grade::Grade;
 use wmall_proto::health::{

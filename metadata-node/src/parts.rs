@@ -242,7 +242,7 @@ impl Parts {
 
     /// Builds the RPC service.
     pub(crate) fn service(&self, endpoint: &Endpoint, metrics: Metrics) -> Result<Service, MetricsError> {
-        let calls = metrics.calls(&CallKind::ALL.map(CallKind::as_str))?;
+        let calls = metrics.calls(&Vec::from_iter(CallKind::EVERY.iter().map(|kind| kind.as_str())))?;
         let (proposer, backups) = (self.proposer.clone(), self.backups.clone());
         let ops = MetadataOps::new(
             self.status(),

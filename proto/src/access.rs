@@ -255,7 +255,7 @@ mod tests {
 
     #[test]
     fn the_table_is_as_it_should_be_for_every_role_and_call() {
-        for kind in CallKind::ALL {
+        for &kind in CallKind::EVERY {
             let (_, expected) = TABLE.iter().find(|(k, _)| *k == kind).expect("a row for every call");
             let letter = |role: &Role| match role {
                 Role::Viewer => 'w',

@@ -21,6 +21,7 @@ pub const LEVELS: &[(u32, &str)] = &[
     (4, "batches, which store and read many small files in one call"),
     (5, "gateways: access keys, public buckets, object attributes and multipart uploads"),
     (6, "read grants, which `wmall user grants on` then enforces"),
+    (7, "the storage rules of release 0.3.0"),
 ];
 
 /// Error hint for data that was written by the first release.

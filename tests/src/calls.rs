@@ -135,7 +135,7 @@ pub fn one_of_each(now_ms: u64) -> Vec<Request> {
     let all: Vec<Request> =
         metadata.into_iter().map(Request::from).chain(data.into_iter().map(Request::from)).collect();
     let kinds: Vec<CallKind> = all.iter().map(Request::kind).collect();
-    assert_eq!(kinds, CallKind::ALL, "one of each");
+    assert_eq!(kinds, CallKind::EVERY, "one of each");
     all
 }
 

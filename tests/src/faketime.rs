@@ -20,12 +20,7 @@ fn library() -> Option<PathBuf> {
 pub fn is_there() -> bool {
     let there = library().is_some();
     assert!(there || !rustix::process::geteuid().is_root(), "no libfaketime; `make test-tools` installs it");
-    if !there {
-        eprintln!(
-            "no libfaketime (on Debian: apt-get install faketime): no clock can be set, so that is not tried"
-        );
-    }
-    there
+    crate::skip::unless(there, "wrong clocks need libfaketime; on Debian: apt-get install faketime")
 }
 
 /// Builds a `wmall` command with a fake clock, which its child processes inherit.

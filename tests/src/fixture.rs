@@ -9,6 +9,18 @@ use wmall_transport::{Identity, Issuer, create_authority};
 
 use crate::{Cluster, ClusterPermit, repository};
 
+/// The commits of the releases.
+pub const FORMAT_1: &str = "2de30fd";
+pub const FORMAT_2: &str = "11ddd0a";
+pub const V0_2_0: &str = "929e7272";
+
+/// Builds a release with `tests/older.sh` if necessary, and returns its directory. Reports the test as skipped if the
+/// checkout has no history.
+pub fn built_release(commit: &str) -> Option<PathBuf> {
+    assert!(Command::new(repository().join("tests/older.sh")).arg(commit).status().unwrap().success());
+    Some(repository().join("target/older").join(commit)).filter(|directory| directory.join("wmall").exists())
+}
+
 /// Returns the path of a file in `tests/releases/`.
 pub fn release_file(name: &str) -> PathBuf {
     repository().join("tests/releases").join(name)
@@ -16,8 +28,9 @@ pub fn release_file(name: &str) -> PathBuf {
 
 /// Unpacks the stopped cluster of a release, such as `format_2`, into a directory.
 pub fn unpack(release: &str, into: &Path) {
-    let archive = release_file(release).join("cluster.tar.gz");
-    assert!(Command::new("tar").arg("-C").arg(into).arg("-xzf").arg(archive).status().unwrap().success());
+    let is_archive = |path: &PathBuf| path.file_stem().unwrap() == "cluster.tar";
+    let archive = files_below(&release_file(release)).into_iter().find(is_archive).unwrap();
+    assert!(Command::new("tar").arg("-C").arg(into).arg("-xf").arg(archive).status().unwrap().success());
 }
 
 /// Returns all files below a directory, sorted.

@@ -100,11 +100,11 @@ pub fn frames_and_answers(bytes: &[u8]) {
 /// Prefixes arbitrary bytes with each request tag in turn, so that every request decoder sees them.
 pub fn every_request(bytes: &[u8]) {
     // The last three tags wrap another request.
-    for number in CallKind::ALL.map(|kind| kind as u32).into_iter().chain(128..=130) {
+    for number in CallKind::EVERY.iter().map(|kind| *kind as u32).chain(128..=130) {
         let message = [&number.to_le_bytes(), bytes].concat();
         if let Ok(request) = codec::decode::<Request>(&message) {
             assert_eq!(codec::encode(&request), message);
-            assert!(CallKind::ALL.contains(&request.kind()));
+            assert!(CallKind::EVERY.contains(&request.kind()));
         }
     }
 }

@@ -1,5 +1,5 @@
 //! Shared harness for the cluster tests: a devnet of real processes, driven through the CLI as a user would.
-//! `WMALL_BIN`, which `make` sets, names the binary under test.
+//! `WMALL_BIN`, which `tests/run.sh` sets, names the binary under test.
 
 pub mod batch_load;
 pub mod beside;
@@ -25,6 +25,7 @@ pub mod reader;
 pub mod s3;
 pub mod schemas;
 pub mod segments;
+pub mod skip;
 pub mod status;
 pub mod surface;
 
@@ -75,7 +76,7 @@ impl Drop for ClusterPermit {
 
 /// Returns the path of the binary under test.
 pub fn binary() -> PathBuf {
-    let path = std::env::var_os("WMALL_BIN").expect("WMALL_BIN is not set; run `make test`");
+    let path = std::env::var_os("WMALL_BIN").expect("WMALL_BIN is not set; run `make one T=PATTERN`");
     PathBuf::from(path)
 }
 
@@ -200,9 +201,14 @@ impl Cluster {
 
     /// Like `up_in`, but adds no default options.
     pub fn up_exactly(environment: &[(&str, &str)], options: &[&str]) -> Self {
+        Self::up_by(&binary(), environment, options)
+    }
+
+    /// Like `up_exactly`, with another `wmall`. A node that is restarted runs the binary under test.
+    pub fn up_by(program: &Path, environment: &[(&str, &str)], options: &[&str]) -> Self {
         let place = ClusterPermit::take();
         let cluster = Self { dir: tempfile::tempdir().unwrap(), _place: place };
-        let mut command = Command::new(binary());
+        let mut command = Command::new(program);
         command
             .args(["devnet", "up", "--detach", "--dir", &cluster.net()])
             .args(options)

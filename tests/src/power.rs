@@ -11,13 +11,7 @@ use crate::wait_until;
 
 /// Returns whether this process runs as root. If not, prints a notice and the calling test skips itself.
 pub fn is_root() -> bool {
-    let root = rustix::process::geteuid().is_root();
-    if !root {
-        eprintln!(
-            "not root: no file system can be mounted and no network made, so what takes that is not tried"
-        );
-    }
-    root
+    crate::skip::unless(rustix::process::geteuid().is_root(), "mounts and network namespaces need root")
 }
 
 fn run(program: &str, args: &[&str]) {

@@ -230,6 +230,9 @@ fn leader(status: &Value) -> Option<String> {
 #[test]
 #[ignore = "test-all: needs root"]
 fn names_lead_to_nodes_wherever_they_are_by_now() {
+    if !wmall_tests::power::is_root() {
+        return;
+    }
     let mut cluster = Named::up();
     cluster.works(1);
     // A running data node and a running member switch address family. Then that member becomes the leader.
@@ -286,6 +289,9 @@ fn address_of(cluster: &Cluster, member: &str) -> String {
 #[test]
 #[ignore = "test-all: needs root"]
 fn a_network_that_was_renumbered_while_it_was_off_comes_up_by_its_files() {
+    if !wmall_tests::power::is_root() {
+        return;
+    }
     let cluster = Cluster::up_with(&["--data", "3", "--pgs", "64"]);
     let files = cluster.put_files(1..3, 300_000, &[]);
     let all: Vec<&str> = MEMBERS.into_iter().chain(DATA).collect();

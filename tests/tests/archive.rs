@@ -1,9 +1,7 @@
 //! Tests a chain that archives its blocks and snapshots in its own cluster. Every block, including pruned
 //! ones, can be found by name and verified offline, and the chain survives storage outages and node failures.
 
-#[path = "archive/incidents.rs"]
 mod incidents;
-#[path = "archive/recovery.rs"]
 mod recovery;
 
 use std::path::Path;

@@ -1,36 +1,21 @@
 //! Tests a chain of real processes whose validators are killed at random under load, halted, wiped, rolled
 //! back to an older data directory, and duplicated.
 
-#[path = "chain/assets.rs"]
-mod assets;
-#[path = "chain/association.rs"]
+pub(crate) mod assets;
 mod association;
-#[path = "chain/channels.rs"]
 mod channels;
-#[path = "chain/equity.rs"]
 mod equity;
-#[path = "chain/explorer.rs"]
 mod explorer;
-#[path = "chain/full_disk.rs"]
 mod full_disk;
-#[path = "chain/load.rs"]
 mod load;
-#[path = "chain/mall.rs"]
 mod mall;
-#[path = "chain/payments.rs"]
 mod payments;
-#[path = "chain/points.rs"]
-mod points;
-#[path = "chain/privacy.rs"]
+pub(crate) mod points;
 mod privacy;
-#[path = "chain/protocol.rs"]
 mod protocol;
-#[path = "chain/retail.rs"]
 mod retail;
-#[path = "chain/sdk.rs"]
-mod sdk;
-#[path = "chain/till.rs"]
-mod till;
+pub(crate) mod sdk;
+pub(crate) mod till;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -46,7 +31,7 @@ use wmall_tests::beside::Beside;
 use wmall_tests::faketime::{Clocks, RIGHT, is_there};
 use wmall_tests::{Cluster, wait_until, wmall};
 
-use crate::load::Load;
+use self::load::Load;
 
 const LONG: Duration = Duration::from_secs(180);
 const VALIDATORS: [&str; 4] = ["validator-1", "validator-2", "validator-3", "validator-4"];

@@ -1,12 +1,8 @@
 //! Tests the S3 and HTTP gateway: objects, multipart uploads, permissions and public buckets.
 
-#[path = "gateway/clients.rs"]
 mod clients;
-#[path = "gateway/incidents.rs"]
 mod incidents;
-#[path = "gateway/limits.rs"]
 mod limits;
-#[path = "gateway/sealed.rs"]
 mod sealed;
 
 use std::process::Command;

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Command;
 
 use serde_json::{Value, json};
-use wmall_tests::fixture::{files_below, release_file, unpack};
+use wmall_tests::fixture::{FORMAT_1, built_release, files_below, release_file, unpack};
 use wmall_tests::{Cluster, numbers, wmall_fails};
 
 const YEAR_MS: u64 = 31_557_600_000;
@@ -146,11 +146,9 @@ impl Drop for OldDevnet {
 #[test]
 #[ignore = "soak: builds the first release"]
 fn a_cluster_of_the_real_first_release_is_migrated_despite_kills() {
+    let Some(release) = built_release(FORMAT_1) else { return };
     let cluster = new_cluster();
-    let old = OldDevnet(
-        std::env::var("WMALL_FIRST_BIN").expect("WMALL_FIRST_BIN names 2de30fd"),
-        cluster.path("old"),
-    );
+    let old = OldDevnet(release.join("wmall").display().to_string(), cluster.path("old"));
     old.run(&[
         "devnet",
         "up",

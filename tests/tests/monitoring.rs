@@ -1,8 +1,6 @@
 //! Tests that Prometheus sees the same numbers as the CLI, each exactly once, and that alerts fire and clear.
 
-#[path = "monitoring/panels.rs"]
 mod panels;
-#[path = "monitoring/traces.rs"]
 mod traces;
 
 use std::collections::BTreeSet;

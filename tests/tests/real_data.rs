@@ -7,9 +7,9 @@ use std::time::Duration;
 use wmall_tests::Cluster;
 
 #[test]
-#[ignore = "needs files; `make test-real DATA=folder` runs it"]
+#[ignore = "real: needs files"]
 fn files_of_yours_come_back_identical() {
-    let folder = PathBuf::from(std::env::var_os("WMALL_DATA").expect("WMALL_DATA names a folder of files"));
+    let Some(folder) = wmall_tests::skip::real_data("WMALL_DATA").map(PathBuf::from) else { return };
     let mut files: Vec<PathBuf> =
         std::fs::read_dir(&folder).unwrap().map(|e| e.unwrap().path()).filter(|p| p.is_file()).collect();
     files.sort();

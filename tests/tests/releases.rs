@@ -16,16 +16,29 @@ mod format_2 {
     mod items;
     pub mod program;
 }
+#[allow(dead_code, deprecated)]
+#[path = "../releases/v0_2_0"]
+mod v0_2_0 {
+    pub mod program;
+}
 
+mod clients;
+mod data;
+
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
 use serde_json::Value;
+use wmall_ledger::NEWEST_PROTOCOL;
 use wmall_tests::chain::ChainUsers;
 use wmall_tests::fixture::{Restored, release_file, unpack};
 use wmall_tests::surface::surface;
-use wmall_tests::{Cluster, numbers, restore_member, wmall};
+use wmall_tests::{Cluster, numbers, restore_member, wait_until, wmall};
+
+use crate::chain::assets::{User, decide};
+use crate::chain::points::words;
 
 const LONG: Duration = Duration::from_secs(120);
 
@@ -94,30 +107,32 @@ fn read_and_extend_the_chain(cluster: &Cluster) {
     cluster.run(&["chain", "audit", "--from", "1", "--to", &height.to_string()]);
 }
 
-/// Activates protocol 2, and gives the chain's asset a symbol.
-fn upgrade_the_chain(cluster: &Cluster) {
-    let key = cluster.folder().join("accounts/operator.key").display().to_string();
-    let decision = cluster.path("upgrade");
-    cluster.run(&["chain", "council", "upgrade", "--out", &decision]);
-    cluster.run(&["chain", "council", "sign", "--key", &key, &decision]);
-    cluster.run(&["--timeout", "120s", "chain", "submit", &decision]);
-    cluster.wait_answer(&["chain", "status"], "protocol 2 is in force", LONG, |status| {
-        status["validators"].as_array().unwrap().iter().all(|v| v["protocol"]["current"] == 2)
+fn wait_for_protocol(cluster: &Cluster, protocol: u16) {
+    cluster.wait_answer(&["chain", "status"], "the protocol is in force", LONG, |status| {
+        status["validators"].as_array().unwrap().iter().all(|v| v["protocol"]["current"] == protocol)
     });
-    cluster.run(&["asset", "set", "0", "--symbol", "PTS", "--key", &key]);
 }
 
-#[test]
-fn a_cluster_of_format_2_is_read_extended_and_restored() {
-    let Restored { cluster, .. } = &Restored::start("format_2");
-    read_and_extend_the_store(cluster);
-    read_and_extend_the_chain(cluster);
-    upgrade_the_chain(cluster);
-    let (config, runtime) = (cluster.config(), tokio::runtime::Runtime::new().unwrap());
-    runtime.block_on(format_2::program::run(Path::new(&config)));
-    cluster.run(&["upgrade", "finalize"]);
-    runtime.block_on(format_1::program::run(Path::new(&config)));
+fn upgrade_to(cluster: &Cluster, protocol: u16) {
+    decide(cluster, &["upgrade"]);
+    wait_for_protocol(cluster, protocol);
+}
 
+/// Raises the feature level, once every restarted process has reported its release.
+fn finalize(cluster: &Cluster) {
+    wait_until("the upgrade is finalized", LONG, || {
+        wmall(&["--config", &cluster.config(), "upgrade", "finalize"]).status.success()
+    });
+}
+
+/// Asserts that `offered` has every line of a file in `tests/releases/`.
+fn assert_offers(offered: &BTreeSet<String>, list: &str) {
+    let listed = fs::read_to_string(release_file(list)).unwrap();
+    let gone: Vec<&str> = listed.lines().filter(|line| !offered.contains(*line)).collect();
+    assert!(gone.is_empty(), "{list} has {gone:#?}");
+}
+
+fn restore_the_backup(cluster: &Cluster) {
     let backup = saved(cluster, "backup.snap");
     cluster.run(&["meta", "snapshot", "verify", &backup]);
     cluster.devnet("stop", "metadata-1", &[]);
@@ -130,10 +145,24 @@ fn a_cluster_of_format_2_is_read_extended_and_restored() {
     assert_old_files(cluster);
 }
 
+#[test]
+fn a_cluster_of_format_2_is_read_extended_and_restored() {
+    let Restored { cluster, .. } = &Restored::start("format_2");
+    read_and_extend_the_store(cluster);
+    read_and_extend_the_chain(cluster);
+    upgrade_to(cluster, 2);
+    cluster.run(&["asset", "set", "0", "--symbol", "PTS", "--key", &User::operator(cluster).key]);
+    let (config, runtime) = (cluster.config(), tokio::runtime::Runtime::new().unwrap());
+    runtime.block_on(format_2::program::run(Path::new(&config)));
+    cluster.run(&["upgrade", "finalize"]);
+    runtime.block_on(format_1::program::run(Path::new(&config)));
+    restore_the_backup(cluster);
+}
+
 /// With `WMALL_RECORD=FILE`, this records the interface of the binary under test instead of checking it.
 #[test]
 fn nothing_that_a_release_offered_has_disappeared() {
-    let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3", "--pgs", "16", "--validators", "4"]);
+    let cluster = Cluster::up_with(&words("--metadata 1 --data 3 --pgs 16 --validators 4 --gateway"));
     cluster.put_files(0..1, 1000, &[]);
     // Some metrics appear only after their first event.
     ChainUsers::of(&cluster).act();
@@ -141,10 +170,8 @@ fn nothing_that_a_release_offered_has_disappeared() {
     if let Ok(file) = std::env::var("WMALL_RECORD") {
         return fs::write(file, offered.into_iter().map(|line| line + "\n").collect::<String>()).unwrap();
     }
-    for release in ["format_1", "format_2"] {
-        let listed = fs::read_to_string(release_file(release).join("surface.txt")).unwrap();
-        let gone: Vec<&str> = listed.lines().filter(|line| !offered.contains(*line)).collect();
-        assert!(gone.is_empty(), "{release} offered {gone:#?}");
+    for release in ["format_1", "format_2", "v0_2_0"] {
+        assert_offers(&offered, &format!("{release}/surface.txt"));
     }
 }
 

@@ -28,17 +28,18 @@ const EDGES: &[(&str, &[&str])] = &[
     (
         "wmall-metadata-node",
         &[
+            "wmall-client-light",
+            "wmall-client-store",
+            "wmall-dashboard",
             "wmall-proto",
             "wmall-kv",
             "wmall-manifest",
             "wmall-journal",
             "wmall-transport",
-            "wmall-traces",
             "wmall-runtime",
+            "wmall-traces",
             "wmall-placement",
             "wmall-state",
-            "wmall-dashboard",
-            "wmall-client",
         ],
     ),
     (
@@ -53,7 +54,7 @@ const EDGES: &[(&str, &[&str])] = &[
             "wmall-runtime",
         ],
     ),
-    ("wmall-chain-api", &["wmall-rbft", "wmall-ledger", "wmall-chain-runtime", "wmall-base"]),
+    ("wmall-chain-api", &["wmall-ledger", "wmall-chain-runtime", "wmall-chain-base"]),
     (
         "wmall-chain",
         &[
@@ -68,26 +69,50 @@ const EDGES: &[(&str, &[&str])] = &[
             "wmall-chain-runtime",
             "wmall-chain-api",
             "wmall-archive",
-            "wmall-client",
+            "wmall-client-store",
             "wmall-manifest",
         ],
     ),
+    ("wmall-chain-base", &["wmall-proto", "wmall-base", "wmall-rbft", "wmall-ledger"]),
     (
-        "wmall-client",
+        "wmall-client-store",
         &[
             "wmall-proto",
+            "wmall-base",
             "wmall-manifest",
             "wmall-transport",
+            "wmall-rbft",
+            "wmall-ledger",
+            "wmall-proofs",
+            "wmall-chain-base",
+        ],
+    ),
+    (
+        "wmall-client-light",
+        &["wmall-proto", "wmall-base", "wmall-rbft", "wmall-ledger", "wmall-archive", "wmall-chain-base"],
+    ),
+    (
+        "wmall-client-chain",
+        &[
+            "wmall-proto",
             "wmall-base",
             "wmall-rbft",
             "wmall-ledger",
             "wmall-archive",
+            "wmall-proofs",
+            "wmall-chain-base",
             "wmall-chain-api",
             "wmall-chain-runtime",
-            "wmall-proofs",
+            "wmall-client-light",
+            "wmall-client-store",
         ],
     ),
-    ("wmall-gateway", &["wmall-proto", "wmall-manifest", "wmall-client", "wmall-transport", "wmall-runtime"]),
+    ("wmall-codegen", &["wmall-chain-api", "wmall-chain-runtime", "wmall-ledger"]),
+    ("wmall-client", &["wmall-client-chain", "wmall-client-store"]),
+    (
+        "wmall-gateway",
+        &["wmall-proto", "wmall-manifest", "wmall-client-store", "wmall-transport", "wmall-runtime"],
+    ),
     (
         "wmall-till",
         &[
@@ -207,17 +232,56 @@ fn pure_crates_see_nothing_impure() {
     }
 }
 
-/// `cargo metadata` unifies features across the workspace, so this test asks `cargo tree` about the SDK alone.
-#[test]
-fn the_sdk_builds_no_server_code() {
+/// Returns the crates that these options of Cargo select, each as `NAME VERSION FEATURES`. `cargo metadata` cannot tell,
+/// because it unifies features across the workspace.
+fn tree(options: &str) -> BTreeSet<String> {
     let output = Command::new(env!("CARGO"))
-        .args(["tree", "--locked", "--offline", "-p", "wmall-client", "-e", "normal", "--prefix", "none"])
+        .args(["tree", "--locked", "--offline", "--prefix", "none", "--format", "{p} {f}"])
+        .args(options.split(' '))
         .current_dir(repository())
         .output()
         .unwrap();
-    let tree = String::from_utf8(output.stdout).unwrap();
-    let crates: BTreeSet<&str> = tree.lines().filter_map(|line| line.split(' ').next()).collect();
-    assert!(crates.contains("quinn"), "{}", String::from_utf8_lossy(&output.stderr));
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8(output.stdout).unwrap().lines().map(|line| line.replace(" (*)", "")).collect()
+}
+
+fn built_for(package: &str) -> BTreeSet<String> {
+    tree(&format!("-e normal -p {package}"))
+        .iter()
+        .filter_map(|line| Some(line.split_once(' ')?.0.into()))
+        .collect()
+}
+
+#[test]
+fn storage_servers_do_not_build_the_chains_modules() {
+    for server in ["wmall-metadata-node", "wmall-data-node", "wmall-gateway"] {
+        assert!(!built_for(server).contains("wmall-chain-runtime"), "{server}");
+    }
+    assert!(built_for("wmall-chain").contains("wmall-chain-runtime"));
+}
+
+/// Otherwise `make demo`, `make one` and `make test` would each compile their own copies; see `tests/build.sh`.
+#[test]
+fn the_demo_and_single_tests_build_with_the_features_of_all_tests() {
+    let all = tree("--workspace");
+    let programs = tree("-e no-dev -p wmall-cli -p wmall-benches -p wmall-codegen");
+    let differing = Vec::from_iter(programs.difference(&all));
+    assert!(differing.is_empty(), "enable the missing features in tests/Cargo.toml: {differing:#?}");
+}
+
+#[test]
+fn every_file_of_cluster_tests_is_compiled() {
+    for entry in repository().join("tests/tests").read_dir().unwrap() {
+        let name = entry.unwrap().path().file_stem().unwrap().display().to_string();
+        let is_declared = include_str!("cluster.rs").contains(&format!("mod {name};"));
+        assert!(is_declared || name == "cluster" || name == "repository", "add {name} to cluster.rs");
+    }
+}
+
+#[test]
+fn the_sdk_builds_no_server_code() {
+    let crates = built_for("wmall-client");
+    assert!(crates.contains("quinn"));
     let servers = [
         "wmall-runtime",
         "wmall-journal",
@@ -228,7 +292,7 @@ fn the_sdk_builds_no_server_code() {
         "jsonrpsee-server",
         "prometheus",
     ];
-    assert_eq!(servers.into_iter().find(|name| crates.contains(name)), None);
+    assert_eq!(servers.into_iter().find(|name| crates.contains(*name)), None);
 }
 
 /// Module imports must have no cycles.

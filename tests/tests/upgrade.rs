@@ -1,8 +1,9 @@
 //! Tests upgrade and rollback under load, with two releases running side by side, and that an earlier release
 //! can no longer run once the feature level has been raised.
 //!
-//! A test binary poses as the earlier release. `make soak` repeats the test with the real one.
+//! A test binary poses as the earlier release. `make soak` repeats the test with the real ones.
 
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -10,11 +11,13 @@ use std::time::Duration;
 use serde_json::Value;
 use wmall_runtime::human;
 use wmall_tests::chain::ChainUsers;
+use wmall_tests::fixture::{FORMAT_2, V0_2_0, built_release};
 use wmall_tests::status::{self, is_at_rest};
 use wmall_tests::{Cluster, bytes, role_of, wait_until, wmall};
 
 const LONG: Duration = Duration::from_secs(120);
 const NEWEST: u64 = wmall_proto::release::LEVELS.len() as u64;
+const FIRST_RULES: [&str; 4] = ["--feature-level", "1", "--protocol", "1"];
 
 /// A process of the earlier release that runs in place of a node.
 struct OlderNode(Child);
@@ -27,7 +30,7 @@ impl OlderNode {
     }
 
     /// Starts a node with the real binary of an earlier release.
-    fn of(program: &str, cluster: &Cluster, node: &str) -> Self {
+    fn of(program: &Path, cluster: &Cluster, node: &str) -> Self {
         let mut command = Command::new(program);
         command.arg("--config").arg(cluster.node_config(node)).args([role_of(node), "run"]);
         // Discard its log: an unread pipe would fill up and block it.
@@ -109,9 +112,9 @@ fn load(cluster: &Cluster, stop: &AtomicBool, rounds: &AtomicU64) {
 /// Runs `replace`, which swaps out the cluster's processes, under load and during a drain. No call may fail
 /// and no data may be lost. `replace` receives the cluster, and a function that waits for a few more rounds
 /// of load.
-fn under_load(replace: impl FnOnce(&Cluster, &dyn Fn())) -> Cluster {
-    let options = ["--metadata", "3", "--data", "4", "--validators", "4", "--feature-level", "1"];
-    let cluster = Cluster::up_with(&[&options[..], &["--protocol", "1"]].concat());
+fn under_load(rules: [&str; 4], replace: impl FnOnce(&Cluster, &dyn Fn())) -> Cluster {
+    let options = ["--metadata", "3", "--data", "4", "--validators", "4"];
+    let cluster = Cluster::up_with(&[&options[..], &rules].concat());
     cluster.run(&["bucket", "create", "b"]);
     let (stop, rounds) = (AtomicBool::new(false), AtomicU64::new(0));
     std::thread::scope(|scope| {
@@ -137,7 +140,7 @@ fn under_load(replace: impl FnOnce(&Cluster, &dyn Fn())) -> Cluster {
 
 /// Rewrites a `chain.toml` with plain numbers, for releases that do not accept units. The chain's identity is
 /// unchanged.
-fn drop_units(path: &std::path::Path) {
+fn drop_units(path: &Path) {
     let plain = |line: &str| match line.trim_end_matches('"').split_once(" = \"") {
         Some(("segment_age", age)) => format!("segment_ms = {}\n", human::parse_ms(age).unwrap()),
         Some((key, size)) if key.ends_with("_bytes") => {
@@ -151,41 +154,54 @@ fn drop_units(path: &std::path::Path) {
 
 /// The real binary of an earlier release takes over each node's data directory, until it runs all nodes. The
 /// cluster is then upgraded as an operator would, rolled back, upgraded again and finalized.
+fn roll_back_and_forth(release: &Path, cluster: &Cluster, goes_on: &dyn Fn()) {
+    let program = release.join("wmall");
+    let nodes = cluster.nodes();
+    for _ in 0..2 {
+        let mut older = Vec::new();
+        for node in &nodes {
+            cluster.devnet("stop", node, &[]);
+            older.push(OlderNode::of(&program, cluster, node));
+            goes_on();
+            cluster.wait_status("all pieces are back", LONG, is_at_rest);
+        }
+        for (node, older) in nodes.iter().zip(older) {
+            older.stop();
+            cluster.devnet("start", node, &[]);
+            goes_on();
+            cluster.wait_status("all pieces are back", LONG, is_at_rest);
+        }
+    }
+    cluster.run(&["upgrade", "finalize"]);
+}
+
 #[test]
-#[ignore = "soak: builds the last release"]
-fn a_cluster_of_the_last_release_is_upgraded_under_load() {
-    let program = std::env::var("WMALL_OLD_BIN").expect("WMALL_OLD_BIN names the earlier program");
-    under_load(|cluster, goes_on| {
-        let nodes = cluster.nodes();
+#[ignore = "soak: builds an earlier release"]
+fn a_cluster_of_0_2_0_is_upgraded_under_load() {
+    let Some(release) = built_release(V0_2_0) else { return };
+    let rules = ["--feature-level", "6", "--protocol", "3"];
+    under_load(rules, |cluster, goes_on| roll_back_and_forth(&release, cluster, goes_on));
+}
+
+#[test]
+#[ignore = "soak: builds an earlier release"]
+fn a_cluster_of_format_2_is_upgraded_under_load() {
+    let Some(release) = built_release(FORMAT_2) else { return };
+    under_load(FIRST_RULES, |cluster, goes_on| {
         drop_units(&cluster.folder().join("genesis/chain.toml"));
-        // Earlier releases do not know the `followers` section.
-        for config in nodes.iter().map(|node| cluster.node_config(node)) {
+        // That release does not know the `followers` section.
+        for config in cluster.nodes().iter().map(|node| cluster.node_config(node)) {
             let mut table: toml::Table = std::fs::read_to_string(&config).unwrap().parse().unwrap();
             table.remove("followers");
             std::fs::write(config, table.to_string()).unwrap();
         }
-        for _ in 0..2 {
-            let mut older = Vec::new();
-            for node in &nodes {
-                cluster.devnet("stop", node, &[]);
-                older.push(OlderNode::of(&program, cluster, node));
-                goes_on();
-                cluster.wait_status("all pieces are back", LONG, is_at_rest);
-            }
-            for (node, older) in nodes.iter().zip(older) {
-                older.stop();
-                cluster.devnet("start", node, &[]);
-                goes_on();
-                cluster.wait_status("all pieces are back", LONG, is_at_rest);
-            }
-        }
-        cluster.run(&["upgrade", "finalize"]);
+        roll_back_and_forth(&release, cluster, goes_on);
     });
 }
 
 #[test]
 fn releases_run_side_by_side_until_the_upgrade_is_finalized() {
-    let cluster = under_load(|cluster, _| {
+    let cluster = under_load(FIRST_RULES, |cluster, _| {
         // Roll each node back to the earlier release and upgrade it again, one at a time.
         for node in ["metadata-1", "metadata-2", "metadata-3", "data-1", "data-2", "data-3", "data-4"] {
             cluster.devnet("stop", node, &[]);

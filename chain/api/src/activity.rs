@@ -2,9 +2,9 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use wmall_chain_base::{Bytes, Hex};
 use wmall_ledger::json::{Decimal, MaybeDecimal};
 
-use crate::encoded::{Bytes, Hex};
 use crate::views::PlaceView;
 
 /// What to list.

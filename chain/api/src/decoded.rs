@@ -3,11 +3,10 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use wmall_chain_base::Hex;
 use wmall_chain_runtime::{decode_act, decode_event, describe, explain};
 use wmall_ledger::json::Decimal;
 use wmall_ledger::{Event, Receipt, Transaction};
-
-use crate::encoded::Hex;
 
 /// An executed transaction or scheduled action, decoded.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

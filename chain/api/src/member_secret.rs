@@ -2,10 +2,8 @@
 
 use std::path::Path;
 
+use wmall_chain_base::{FileError, KeyFile, read_secret, write_secret};
 use wmall_chain_runtime::points::MemberId;
-
-use crate::files::{FileError, read_secret, write_secret};
-use crate::key_file::KeyFile;
 
 const HEAD: &str = "wmall member secret 1";
 

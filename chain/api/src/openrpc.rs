@@ -4,15 +4,14 @@
 use schemars::generate::SchemaSettings;
 use schemars::{JsonSchema, SchemaGenerator};
 use serde_json::{Value, json};
+use wmall_chain_base::ApiCode::{self, Denied, NotFound, OutOfBounds, Pending, Timeout, Unavailable};
+use wmall_chain_base::{Bytes, Hex, ParametersView, StatusView};
 
 use crate::activity::{ActivityFilter, ActivityView, Feed};
 use crate::decoded::DecodedView;
-use crate::encoded::{Bytes, Hex};
-use crate::rpc::ApiCode::{self, Denied, NotFound, OutOfBounds, Pending, Timeout, Unavailable};
 use crate::views::{
-    AccountView, BlockView, EntryView, EstimateView, HistoryView, LookupView, ModuleParameterView,
-    ParametersView, PlaceView, ProofView, ReportView, SimulationView, Stage, StatusView, Subject, Submitted,
-    TransactionView, ValidatorsView,
+    AccountView, BlockView, EntryView, EstimateView, HistoryView, LookupView, ModuleParameterView, PlaceView,
+    ProofView, ReportView, SimulationView, Stage, Subject, Submitted, TransactionView, ValidatorsView,
 };
 
 /// A parameter's descriptor, and its value in the example.

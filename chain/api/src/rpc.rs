@@ -1,35 +1,18 @@
-//! The ledger's JSON-RPC methods and error codes.
+//! The ledger's JSON-RPC methods.
 
 use jsonrpsee::core::RpcResult;
 use jsonrpsee::proc_macros::rpc;
 use jsonrpsee::types::{ErrorCode, ErrorObjectOwned};
+#[cfg(doc)]
+use wmall_chain_base::ApiCode;
+use wmall_chain_base::{Bytes, Hex, ParametersView, StatusView};
 
 use crate::activity::{ActivityFilter, ActivityView, Feed};
 use crate::decoded::DecodedView;
-use crate::encoded::{Bytes, Hex};
 use crate::views::{
-    AccountView, BlockView, EntryView, EstimateView, HistoryView, LookupView, ModuleParameterView,
-    ParametersView, PlaceView, ProofView, ReportView, SimulationView, Stage, StatusView, Subject, Submitted,
-    TransactionView, ValidatorsView,
+    AccountView, BlockView, EntryView, EstimateView, HistoryView, LookupView, ModuleParameterView, PlaceView,
+    ProofView, ReportView, SimulationView, Stage, Subject, Submitted, TransactionView, ValidatorsView,
 };
-
-/// Application error codes, used in addition to the standard JSON-RPC 2.0 codes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[repr(i32)]
-pub enum ApiCode {
-    /// This validator does not have the requested block, checkpoint or transaction.
-    NotFound = 1,
-    /// The request exceeds a limit of the API, or has an invalid argument.
-    OutOfBounds = 2,
-    /// The transaction did not reach the requested stage in time. It may still do so.
-    Timeout = 3,
-    /// The validator cannot serve the request, for example because its state has diverged or it has no index.
-    Unavailable = 4,
-    /// The call requires an operator token, or the token's role may not see the result.
-    Denied = 5,
-    /// The validator holds the transaction, but has not executed it yet.
-    Pending = 6,
-}
 
 /// The default response of methods that were added after the trait was first released.
 fn unsupported<P>(_parameters: P) -> ErrorObjectOwned {

@@ -126,7 +126,7 @@ bincode::impl_borrow_decode!(Genesis);
 pub enum BadGenesis {
     /// The version is unknown, or does not match the fields that are set.
     #[error(
-        "genesis version {0} is invalid, or needs a newer release; expected 4 or 5, or for protocol 1 the version 1, 2 \
+        "genesis version {0} is invalid, or needs a newer release; expected 4 to 6, or for protocol 1 the version 1, 2 \
          with a predecessor, or 3 with an archive"
     )]
     Version(u8),
@@ -180,7 +180,7 @@ impl Genesis {
         u8::try_from(protocol).map_or(u8::MAX, |protocol| protocol.saturating_add(2))
     }
 
-    /// Returns the protocol version that the chain starts with.
+    /// Returns the protocol version that the chain starts with, before any [`crate::FirstUpgrade`].
     pub fn protocol(&self) -> u16 {
         self.version.saturating_sub(2).max(1).into()
     }
@@ -219,10 +219,15 @@ impl Genesis {
     /// Returns [`BadGenesis::State`] if `before` cannot be read, and another [`BadGenesis`] if the genesis is
     /// invalid.
     pub fn writes(&self, before: &dyn State) -> Result<Writes, BadGenesis> {
-        Ok(self.overlay(before)?.finish()?)
+        Ok(self.overlay(self.protocol(), before)?.finish()?)
     }
 
-    pub(crate) fn overlay<'a>(&self, before: &'a dyn State) -> Result<Overlay<'a>, BadGenesis> {
+    /// Applies the genesis to `before`, for a first block that runs under `protocol`.
+    pub(crate) fn overlay<'a>(
+        &self,
+        protocol: u16,
+        before: &'a dyn State,
+    ) -> Result<Overlay<'a>, BadGenesis> {
         let is_known = match self.protocol() {
             1 => self.version == Self::version_of(self.predecessor.is_some(), self.archive.is_some()),
             protocol => protocol <= NEWEST_PROTOCOL,
@@ -234,11 +239,11 @@ impl Genesis {
         ValidatorSet::new(Epoch(0), validators.clone())?;
         let mut state = Overlay::new(before);
         let inherited = protocol::version(&state);
-        if inherited > self.protocol() {
+        if inherited > protocol {
             return Err(BadGenesis::Downgrade(inherited));
         }
-        if self.protocol() > 1 {
-            state.put(&PROTOCOL, &(), &self.protocol());
+        if protocol > 1 {
+            state.put(&PROTOCOL, &(), &protocol);
         }
         state.remove(NEXT_PROTOCOL.key(&()));
         state.remove(NEXT_VALUES.key(&()));

@@ -9,9 +9,36 @@ use crate::keys;
 use crate::protocol::{self, ModuleParameter, VALUES};
 use crate::state::{Overlay, State, Writes};
 
+/// The protocol to which a new chain upgrades itself before its first block.
+///
+/// Clients of release 0.2.0 reject a genesis of a protocol after [`Self::FROM`], and any unknown field. They accept an
+/// empty module section of any name, and the validators' signatures cover that section. A genesis therefore stays at
+/// that protocol, and names a later one in a section such as `[modules.protocol-4]`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct FirstUpgrade(pub u16);
+
+impl FirstUpgrade {
+    /// The protocol of every genesis that has a first upgrade.
+    pub const FROM: u16 = 3;
+    const PREFIX: &str = "protocol-";
+
+    /// Returns the name of the empty section that requests this upgrade.
+    pub fn section(self) -> String {
+        format!("{}{}", Self::PREFIX, self.0)
+    }
+
+    /// Returns the upgrade that one of a genesis's sections requests. Its protocol may be newer than this release, which
+    /// can then be the chain's client but cannot execute its blocks.
+    pub fn find<'a>(genesis: &Genesis, sections: impl Iterator<Item = &'a String>) -> Option<Self> {
+        let protocol = sections.filter_map(|name| name.strip_prefix(Self::PREFIX)?.parse().ok()).max()?;
+        (genesis.protocol() == Self::FROM && protocol > Self::FROM).then_some(Self(protocol))
+    }
+}
+
 /// The first state of a chain, while its modules add to it.
 pub struct Launch<'a> {
     genesis: &'a Genesis,
+    protocol: u16,
     chain: ChainId,
     parameters: &'a [ModuleParameter],
     state: Overlay<'a>,
@@ -28,7 +55,33 @@ impl<'a> Launch<'a> {
         before: &'a dyn State,
         parameters: &'a [ModuleParameter],
     ) -> Result<Self, BadGenesis> {
-        Ok(Self { genesis, chain: genesis.id(), parameters, state: genesis.overlay(before)? })
+        Self::with_upgrade(genesis, None, before, parameters)
+    }
+
+    /// Like [`Self::new`], and also applies the chain's first upgrade.
+    ///
+    /// # Errors
+    ///
+    /// As [`Genesis::writes`].
+    pub fn with_upgrade(
+        genesis: &'a Genesis,
+        upgrade: Option<FirstUpgrade>,
+        before: &'a dyn State,
+        parameters: &'a [ModuleParameter],
+    ) -> Result<Self, BadGenesis> {
+        let protocol = upgrade.map_or(genesis.protocol(), |upgrade| upgrade.0);
+        Ok(Self {
+            genesis,
+            protocol,
+            chain: genesis.id(),
+            parameters,
+            state: genesis.overlay(protocol, before)?,
+        })
+    }
+
+    /// Returns the protocol version of the first block.
+    pub fn protocol(&self) -> u16 {
+        self.protocol
     }
 
     /// Returns the id of the first asset of the genesis, which follows the predecessor's assets.
@@ -43,8 +96,7 @@ impl<'a> Launch<'a> {
     ///
     /// [`BadGenesis::Section`] if it is unknown or out of range.
     pub fn set(&mut self, name: &str, value: u64) -> Result<(), BadGenesis> {
-        ModuleParameter::check(self.parameters, self.genesis.protocol(), name, value)
-            .map_err(BadGenesis::Section)?;
+        ModuleParameter::check(self.parameters, self.protocol, name, value).map_err(BadGenesis::Section)?;
         protocol::merge(&mut self.state, &VALUES, [(name.to_string(), value)]);
         self.state.keep();
         Ok(())
@@ -63,7 +115,7 @@ impl<'a> Launch<'a> {
     ) -> Result<(), BadGenesis> {
         let call = Call {
             module,
-            protocol: self.genesis.protocol(),
+            protocol: self.protocol,
             authority: Authority::Genesis,
             parameters: self.parameters,
             serve: None,

@@ -9,7 +9,7 @@ use crate::state::{Overlay, StateError};
 use crate::table::Table;
 
 /// The newest protocol version that this release can execute.
-pub const NEWEST_PROTOCOL: u16 = 3;
+pub const NEWEST_PROTOCOL: u16 = 4;
 
 /// The version in force. It is absent under protocol 1.
 pub(crate) const PROTOCOL: Table<(), u16> = Table::new(0, "protocol");

@@ -6,7 +6,7 @@ use bincode::{Decode, Encode};
 use schemars::JsonSchema;
 use serde::Serialize;
 use wmall_ledger::json::{Decimal, DecimalPairs};
-use wmall_ledger::{AccountId, AssetId, Body, Context, MAX_NAME, Reader, StateError, decode, encode, pot};
+use wmall_ledger::{AccountId, AssetId, Body, Context, MAX_NAME, Reader, StateError, encode, pot};
 use wmall_rbft::Time;
 
 use crate::codes::{Code, Failure};
@@ -118,6 +118,7 @@ impl Module for Assets {
     const HAS_TOPICS: bool = true;
 
     type Act = Act;
+    type Due = (AssetId, AccountId, u64);
     type Event = AssetCreated;
     type Query = NoQuery;
     type Response = ();
@@ -204,8 +205,8 @@ impl Module for Assets {
         Ok(())
     }
 
-    fn run_due(payload: &[u8], context: &mut Context<'_, '_>) -> Result<(), Failure> {
-        let (asset, to, units): (AssetId, AccountId, u64) = decode(payload).map_err(|_| Code::Malformed)?;
+    fn run_due(due: Self::Due, context: &mut Context<'_, '_>) -> Result<(), Failure> {
+        let (asset, to, units) = due;
         let pot = context.pot(SCHEDULED);
         Ok(context.transfer((&pot, &to), asset, units)?)
     }

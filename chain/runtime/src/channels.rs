@@ -17,7 +17,7 @@ use wmall_rbft::{ChainId, Digest, Epoch, PublicKey, ValidatorSet, Zip215};
 use crate::assets::MAX_DECIMALS;
 use crate::audience::Audience;
 use crate::codes::{Code, Failure};
-use crate::module::{Module, Sections, body, decoded, emit, is_text, page, require};
+use crate::module::{Module, NoDue, Sections, body, decoded, emit, is_text, page, require};
 use crate::payments::once;
 use crate::point::{AMOUNT_RULE, DAY_MS, PAGE, add, balance, sum};
 use crate::wmall::Electorate;
@@ -376,6 +376,7 @@ impl Module for Channels {
     ];
 
     type Act = Act;
+    type Due = NoDue;
     type Event = Event;
     type Query = Query;
     type Response = Response;

@@ -13,7 +13,7 @@ use wmall_rbft::{ChainId, Checker, Epoch, MAX_VALIDATORS, PublicKey, Signature, 
 
 use crate::audience::Audience;
 use crate::codes::{Code, Failure};
-use crate::module::{Module, body};
+use crate::module::{Module, NoDue, body};
 use crate::wmall::{Electorate, faulty, is_handed_over};
 
 const UNSUPPORTED: Failure = Failure(400);
@@ -173,6 +173,7 @@ impl Module for Council {
         &[(UNSUPPORTED.0, "not every validator has announced the next protocol version")];
 
     type Act = Act;
+    type Due = NoDue;
     type Event = ();
     type Query = Query;
     type Response = bool;

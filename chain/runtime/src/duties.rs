@@ -9,7 +9,7 @@ use wmall_ledger::{Body, Context, Reader, State, StateError, Unsigned, encode};
 use wmall_rbft::{Evidence, Nonce, Zip215};
 
 use crate::codes::{Code, Failure};
-use crate::module::{Module, NoQuery, NoSection, body};
+use crate::module::{Module, NoDue, NoQuery, NoSection, body};
 use crate::wmall::{GOV_MODULE, Request, is_handed_over};
 
 /// Maximum payload size of a free system transaction, in bytes.
@@ -61,6 +61,7 @@ impl Module for Duties {
     const HAS_TOPICS: bool = true;
 
     type Act = Act;
+    type Due = NoDue;
     type Event = Equivocation;
     type Query = NoQuery;
     type Response = ();

@@ -12,7 +12,7 @@ use wmall_ledger::{
 use crate::assets::MAX_DECIMALS;
 use crate::audience::Audience;
 use crate::codes::{Code, Failure};
-use crate::module::{Module, body, emit};
+use crate::module::{Module, NoDue, body, emit};
 
 /// Maximum number of assets in the response to a query.
 const PAGE: usize = 1000;
@@ -167,6 +167,7 @@ impl Module for Issuers {
     ];
 
     type Act = Act;
+    type Due = NoDue;
     type Event = Event;
     type Query = Query;
     type Response = Response;

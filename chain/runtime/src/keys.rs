@@ -8,7 +8,7 @@ use wmall_ledger::{AssetId, Body, Context, Reader, StateError};
 use wmall_rbft::PublicKey;
 
 use crate::codes::{Code, Failure};
-use crate::module::{Module, NoQuery, NoSection, body};
+use crate::module::{Module, NoDue, NoQuery, NoSection, body};
 
 /// Replaces the sender's keys. Pending transactions that rely on the previous keys become invalid.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
@@ -35,6 +35,7 @@ impl Module for Keys {
     const SINCE: u16 = 1;
 
     type Act = SetKeys;
+    type Due = NoDue;
     type Event = ();
     type Query = NoQuery;
     type Response = ();

@@ -10,7 +10,7 @@ use wmall_ledger::{
 
 use crate::audience::Audience;
 use crate::codes::{Code, Failure};
-use crate::module::{Module, NoSection, call, decoded, emit, is_text, page, require};
+use crate::module::{Module, NoDue, NoSection, call, decoded, emit, is_text, page, require};
 use crate::point::{
     MALL_MODULE, MEMBERS_MODULE, PAGE, POINTS_MODULE, SETTLEMENT_MODULE, count_today, position, positions,
 };
@@ -392,6 +392,7 @@ impl Module for Members {
     ];
 
     type Act = Act;
+    type Due = NoDue;
     type Event = Event;
     type Query = Query;
     type Response = Response;

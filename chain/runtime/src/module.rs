@@ -35,6 +35,8 @@ pub(crate) trait Module: Sync {
 
     /// The actions that the module accepts. New variants go at the end.
     type Act: Encode + Decode<()> + Serialize + JsonSchema;
+    /// The actions that the module schedules. New variants go at the end.
+    type Due: Decode<()>;
     /// The data of the module's events.
     type Event: Encode + Decode<()> + Serialize + JsonSchema;
     type Query: DeserializeOwned + JsonSchema;
@@ -62,7 +64,7 @@ pub(crate) trait Module: Sync {
     }
 
     /// Runs an action that the module scheduled earlier.
-    fn run_due(_: &[u8], _: &mut Context<'_, '_>) -> Result<(), Failure> {
+    fn run_due(_: Self::Due, _: &mut Context<'_, '_>) -> Result<(), Failure> {
         Err(Code::Malformed.into())
     }
 
@@ -127,6 +129,10 @@ pub(crate) trait Module: Sync {
 
 /// The modules' sections of a genesis, by module name.
 pub type Sections = std::collections::BTreeMap<String, serde_json::Map<String, Value>>;
+
+/// The scheduled action of a module that has none.
+#[derive(Decode)]
+pub(crate) enum NoDue {}
 
 /// The query of a module that has none.
 #[derive(Deserialize, JsonSchema)]
@@ -234,6 +240,24 @@ pub(crate) trait AnyModule: Sync {
     fn act_json(&self, payload: &[u8]) -> Option<Value>;
     fn event_json(&self, data: &[u8]) -> Option<Value>;
     fn schemas(&self, all: &mut SchemaGenerator) -> Value;
+    #[cfg(test)]
+    fn act_variants(&self) -> u32;
+    #[cfg(test)]
+    fn due_variants(&self) -> u32;
+}
+
+/// Returns the number of variants of an enum, which its decoder reports for an unknown variant, or 1 for another type.
+#[cfg(test)]
+fn variants<T: Decode<()>>() -> u32 {
+    use bincode::error::{AllowedEnumVariants, DecodeError};
+    match bincode::decode_from_slice::<T, _>(&[u8::MAX; 4], bincode::config::legacy()) {
+        Err(DecodeError::EmptyEnum { .. }) => 0,
+        Err(DecodeError::UnexpectedVariant { allowed: AllowedEnumVariants::Range { max, .. }, .. }) => {
+            max + 1
+        }
+        Err(DecodeError::UnexpectedVariant { .. }) => panic!("actions must not have explicit discriminants"),
+        _ => 1,
+    }
 }
 
 /// Decodes an action. One of a later protocol gets the result that it got from the releases that did not know it.
@@ -265,7 +289,7 @@ impl<M: Module> AnyModule for M {
     }
 
     fn run_due(&self, payload: &[u8], context: &mut Context<'_, '_>) -> Result<(), Failure> {
-        <M as Module>::run_due(payload, context)
+        <M as Module>::run_due(decoded(payload)?, context)
     }
 
     fn serve(&self, caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Result<(), Failure> {
@@ -360,5 +384,15 @@ impl<M: Module> AnyModule for M {
             "response": all.subschema_for::<M::Response>(),
             "genesis": all.subschema_for::<M::Section>(),
         })
+    }
+
+    #[cfg(test)]
+    fn act_variants(&self) -> u32 {
+        variants::<M::Act>()
+    }
+
+    #[cfg(test)]
+    fn due_variants(&self) -> u32 {
+        variants::<M::Due>()
     }
 }

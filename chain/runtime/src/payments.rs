@@ -17,7 +17,7 @@ use wmall_ledger::{
 use crate::audience::Audience;
 use crate::codes::{Code, Failure};
 use crate::issuers::check_issuer;
-use crate::module::{Module, NoSection, body, call, decoded, emit, is_text, require};
+use crate::module::{Module, NoDue, NoSection, body, call, decoded, emit, is_text, require};
 use crate::point::DAY_MS;
 
 /// Maximum length of a memo in bytes.
@@ -270,6 +270,7 @@ impl Module for Payments {
     ];
 
     type Act = Act;
+    type Due = NoDue;
     type Event = Event;
     type Query = Query;
     type Response = Response;

@@ -9,7 +9,7 @@ use wmall_ledger::{AccountId, Body, Context, Position, Reader, StateError, Table
 
 use crate::audience::Audience;
 use crate::codes::{Code, Failure};
-use crate::module::{Module, NoSection, body, is_text, page, require};
+use crate::module::{Module, NoDue, NoSection, body, is_text, page, require};
 use crate::point::{PAGE, position};
 
 /// The X25519 key to which private records and hidden amounts are encrypted for an account.
@@ -181,6 +181,7 @@ impl Module for Private {
     ];
 
     type Act = Act;
+    type Due = NoDue;
     type Event = ();
     type Query = Query;
     type Response = Vec<PrivateRecord>;

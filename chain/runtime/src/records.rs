@@ -10,7 +10,7 @@ use wmall_ledger::json::Base64;
 use wmall_ledger::{Body, Context, Reader, StateError, TransactionId, decode, encode};
 
 use crate::codes::{Code, Failure};
-use crate::module::{Module, NoQuery, NoSection, body};
+use crate::module::{Module, NoDue, NoQuery, NoSection, body};
 
 /// Maximum size of a record's data in bytes.
 pub const MAX_DATA: usize = 64 << 10;
@@ -60,6 +60,7 @@ impl Module for Records {
     const HAS_TOPICS: bool = true;
 
     type Act = Record;
+    type Due = NoDue;
     type Event = Recorded;
     type Query = NoQuery;
     type Response = ();

@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use schemars::SchemaGenerator;
 use serde_json::{Value, json};
 use wmall_ledger::{
-    AccountId, AssetId, BadGenesis, Body, Context, Event, Fault, Genesis, Launch, LedgerEvent,
+    AccountId, AssetId, BadGenesis, Body, Context, Event, Fault, FirstUpgrade, Genesis, Launch, LedgerEvent,
     ModuleParameter, RESTRICTED, Reader, Receipt, Runtime, State, StateError, Transaction, TransactionId,
     Unsigned, Writes,
 };
@@ -21,7 +21,7 @@ use crate::{
     members, payments, points, private, proof, records, reserve, rewards, settlement, shielded,
 };
 
-const MODULES: &[&dyn AnyModule] = &[
+pub(crate) const MODULES: &[&dyn AnyModule] = &[
     &assets::Assets,
     &records::Records,
     &keys::Keys,
@@ -47,7 +47,7 @@ const MODULES: &[&dyn AnyModule] = &[
 /// The name of module 0 in JSON and in `chain.toml`.
 const LEDGER: &str = "ledger";
 
-fn find(number: u16) -> Result<&'static dyn AnyModule, Code> {
+pub(crate) fn find(number: u16) -> Result<&'static dyn AnyModule, Code> {
     MODULES.iter().copied().find(|module| module.declaration().number == number).ok_or(Code::UnknownModule)
 }
 
@@ -175,7 +175,10 @@ pub fn check(body: &Body, protocol: u16) -> Result<(), String> {
 ///
 /// Returns [`BadGenesis`] if the genesis or a section is invalid.
 pub fn launch(genesis: &Genesis, sections: &Sections, before: &dyn State) -> Result<Writes, BadGenesis> {
-    let (mut launch, mut sections) = (Launch::new(genesis, before, Modules.parameters())?, sections.clone());
+    let upgrade = FirstUpgrade::find(genesis, sections.keys());
+    let mut launch = Launch::with_upgrade(genesis, upgrade, before, Modules.parameters())?;
+    let protocol = launch.protocol();
+    let mut sections = sections.clone();
     for parameter in Modules.parameters() {
         let value =
             parameter.name.split_once('.').and_then(|(module, name)| sections.get_mut(module)?.remove(name));
@@ -186,7 +189,7 @@ pub fn launch(genesis: &Genesis, sections: &Sections, before: &dyn State) -> Res
     }
     sections.retain(|_, section| !section.is_empty());
     // Protocol 1 has no sections.
-    for module in MODULES.iter().filter(|module| module.declaration().since.max(2) <= genesis.protocol()) {
+    for module in MODULES.iter().filter(|module| module.declaration().since.max(2) <= protocol) {
         let name = module.declaration().name;
         let section = Value::Object(sections.remove(name).unwrap_or_default());
         module
@@ -195,8 +198,7 @@ pub fn launch(genesis: &Genesis, sections: &Sections, before: &dyn State) -> Res
     }
     match sections.pop_first() {
         Some((name, section)) => Err(BadGenesis::Section(format!(
-            "protocol {} does not know {:?} under [modules.{name}]",
-            genesis.protocol(),
+            "protocol {protocol} does not know {:?} under [modules.{name}]",
             Vec::from_iter(section.keys())
         ))),
         None => launch.finish(),

@@ -19,7 +19,7 @@ use wmall_proofs::amount::{self, MAX_COMMITMENTS, RangeClaim};
 
 use crate::audience::Audience;
 use crate::codes::{Code, Failure};
-use crate::module::{Module, NoSection, all, body, page, require};
+use crate::module::{Module, NoDue, NoSection, all, body, page, require};
 use crate::payments::once;
 use crate::point::{PAGE, POINT, add, balance};
 use crate::private::{NO_READER, READERS};
@@ -276,6 +276,7 @@ impl Module for Shielded {
     ];
 
     type Act = Act;
+    type Due = NoDue;
     type Event = ();
     type Query = Query;
     type Response = Vec<HiddenNote>;

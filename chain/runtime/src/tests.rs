@@ -26,6 +26,8 @@ mod golden;
 mod light;
 mod private;
 mod protocol_2;
+mod recorded;
+mod recorder;
 mod shielded;
 mod statement;
 mod vectors;
@@ -91,6 +93,7 @@ struct Chain {
     parent: Digest,
     /// The chain's id and the hashes of all blocks.
     blocks: Vec<Digest>,
+    recorder: recorder::Recorder,
 }
 
 impl Chain {
@@ -103,10 +106,13 @@ impl Chain {
     }
 
     fn launched(genesis: &Genesis, sections: &Sections) -> Self {
+        let version = recorder::protocol().map_or(genesis.version, Genesis::version_for);
+        let genesis = &Genesis { version, ..genesis.clone() };
         let writes = crate::launch(genesis, sections, &BTreeMap::new()).unwrap();
-        let (id, state) =
-            (genesis.id(), writes.into_iter().map(|(key, value)| (key, value.unwrap())).collect());
-        Self { id, state, sequence: 0, epoch: Epoch(0), now: NOW, parent: id.0, blocks: vec![id.0] }
+        let id = genesis.id();
+        let state = writes.into_iter().map(|(key, value)| (key, value.unwrap())).collect();
+        let recorder = recorder::Recorder::start(genesis, sections, &state);
+        Self { id, state, sequence: 0, epoch: Epoch(0), now: NOW, parent: id.0, blocks: vec![id.0], recorder }
     }
 
     fn free() -> Self {
@@ -122,6 +128,16 @@ impl Chain {
     }
 
     fn run_with(&mut self, runtime: &dyn wmall_ledger::Runtime, transactions: Vec<Transaction>) -> Executed {
+        let done = self.run_unchecked(runtime, transactions);
+        self.check();
+        done
+    }
+
+    fn run_unchecked(
+        &mut self,
+        runtime: &dyn wmall_ledger::Runtime,
+        transactions: Vec<Transaction>,
+    ) -> Executed {
         self.sequence += 1;
         let block = Block {
             sequence: Sequence(self.sequence),
@@ -140,7 +156,7 @@ impl Chain {
         }
         self.parent = done.header.hash();
         self.blocks.push(self.parent);
-        self.check();
+        self.recorder.add(block, self.parent);
         done
     }
 

@@ -17,7 +17,7 @@ use wmall_archive::{
     ArchiveName, CHUNK_SIZE, Kind, SegmentReader, SegmentStart, SegmentTable, StoredBlock, long_bucket,
     short_bucket,
 };
-use wmall_client::{Client, ClientConfig, Download, PutOptions, SealKeys, Source};
+use wmall_client_store::{Client, ClientConfig, Download, PutOptions, SealKeys, Source};
 use wmall_manifest::Manifest;
 use wmall_proto::file::ObjectEntry;
 use wmall_proto::rpc::{Ack, Condition};
@@ -371,7 +371,7 @@ impl Buckets {
             return Err(ArchiveError::Io(std::io::ErrorKind::StorageFull.into()));
         }
         let (mut file, (parts, pipe)) = (File::create(path).await?, Pipe::new());
-        let reading = tokio::task::spawn_blocking(move || read(pipe));
+        let reading = crate::spawn::blocking(move || read(pipe));
         while let Some(part) = within(download.next()).await? {
             file.write_all(&part).await?;
             // The reader may finish before the end of the file.

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use wmall_client::{ClientError, Progress};
+use wmall_client_store::{ClientError, Progress};
 
 use super::error::ArchiveError;
 

@@ -8,7 +8,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use wmall_archive::ArchiveName;
-use wmall_client::Client;
+use wmall_client_store::Client;
 use wmall_proto::{BucketName, ObjectName};
 
 use super::calls::within;

@@ -8,7 +8,7 @@ use std::io::{BufReader, BufWriter, Read, Write};
 use std::path::{Path, PathBuf};
 
 use wmall_archive::{Open, SegmentStart, SegmentWriter, StoredBlock};
-use wmall_client::{SEGMENT, SealKeys};
+use wmall_client_store::{SEGMENT, SealKeys};
 use wmall_ledger::{ArchiveRule, decode, encode};
 use wmall_proto::FileId;
 use wmall_rbft::{ChainId, Sequence, Time};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use wmall_client::ClientError;
+use wmall_client_store::ClientError;
 use wmall_ledger::StateError;
 use wmall_proto::names::NameError;
 use wmall_proto::{BucketName, ErrorCode};

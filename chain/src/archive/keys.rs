@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Range, RangeInclusive};
 
 use wmall_archive::CHUNK_SIZE;
-use wmall_client::{Client, Download, PutOptions, SealKeys, Source};
+use wmall_client_store::{Client, Download, PutOptions, SealKeys, Source};
 use wmall_ledger::{Genesis, decode};
 use wmall_proto::rpc::Condition;
 use wmall_proto::{BucketName, ErrorCode, FileId, ObjectName};

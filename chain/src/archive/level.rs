@@ -4,7 +4,7 @@
 //! Start-up does not wait for the result, because validators must keep running while the store is
 //! unavailable.
 
-use wmall_client::{Client, ClientConfig, ClientError};
+use wmall_client_store::{Client, ClientConfig, ClientError};
 use wmall_proto::{NodeName, Release, RpcError};
 
 use super::PAUSE;

@@ -44,7 +44,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 use tracing::Instrument;
 use wmall_archive::{ArchiveName, Kind};
-use wmall_client::ClientConfig;
+use wmall_client_store::ClientConfig;
 use wmall_ledger::{ArchiveRule, CertifiedCheckpoint};
 use wmall_rbft::{Epoch, Sequence, Time};
 use wmall_traces::Frame;
@@ -244,7 +244,7 @@ impl Archiver {
         step: impl FnOnce(&mut Draft, &Ledger) -> Result<T, ArchiveError> + Send + 'static,
     ) -> Result<T, ArchiveError> {
         let (known, ledger, time) = (self.draft.take(), self.context.ledger.clone(), self.time);
-        let stepped = tokio::task::spawn_blocking(move || {
+        let stepped = crate::spawn::blocking(move || {
             let mut draft = match known {
                 Some(draft) => draft,
                 None => {

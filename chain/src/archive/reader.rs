@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use async_trait::async_trait;
 use tokio::sync::{OnceCell, Semaphore};
 use wmall_archive::{ArchiveName, Kind, SegmentReader, StoredBlock};
-use wmall_client::ClientConfig;
+use wmall_client_store::ClientConfig;
 use wmall_ledger::StateError;
 use wmall_rbft::{ChainId, Sequence};
 

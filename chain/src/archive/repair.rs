@@ -83,7 +83,7 @@ impl Sealed<'_> {
         last: Sequence,
     ) -> Result<(ArchiveName, PathBuf), ArchiveError> {
         let (ledger, rule, directory) = (self.context.ledger.clone(), self.rule, directory.to_path_buf());
-        let rebuilt = tokio::task::spawn_blocking(move || {
+        let rebuilt = crate::spawn::blocking(move || {
             let mut draft = Draft::begin(&directory, &ledger.chain, start)?;
             let last = match draft.extend(&ledger.blocks, last, (&rule, ledger.config.checkpoint_interval))? {
                 Extent::Full(last) => last,
@@ -94,9 +94,8 @@ impl Sealed<'_> {
         });
         let (mut draft, last) = rebuilt.await.map_err(|_| ArchiveError::Ended)??;
         let (first, key) = (draft.first(), self.buckets.sealing_key(&self.context.ledger, last).await?);
-        let (path, file) = tokio::task::spawn_blocking(move || draft.cut(last, key))
-            .await
-            .map_err(|_| ArchiveError::Ended)??;
+        let (path, file) =
+            crate::spawn::blocking(move || draft.cut(last, key)).await.map_err(|_| ArchiveError::Ended)??;
         Ok((ArchiveName { kind: Kind::Segment, last, first, file }, path))
     }
 

@@ -9,7 +9,7 @@ use std::io::{self, BufReader};
 use std::path::PathBuf;
 
 use wmall_archive::{ArchiveName, Kind, MAX_INDEX, SnapshotIndex};
-use wmall_client::{SEGMENT, SealKeys};
+use wmall_client_store::{SEGMENT, SealKeys};
 use wmall_ledger::{decode, encode};
 use wmall_proto::FileId;
 
@@ -29,7 +29,7 @@ pub(super) struct SnapshotFiles {
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> Result<T, ArchiveError> {
-    Ok(tokio::task::spawn_blocking(work).await.map_err(|_| ArchiveError::Ended)??)
+    Ok(crate::spawn::blocking(work).await.map_err(|_| ArchiveError::Ended)??)
 }
 
 impl SnapshotFiles {

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use tracing::Instrument;
 use wmall_archive::{ArchiveName, Kind};
-use wmall_client::ClientConfig;
+use wmall_client_store::ClientConfig;
 use wmall_ledger::encode;
 use wmall_rbft::Sequence;
 use wmall_traces::Frame;

@@ -86,6 +86,6 @@ async fn prepend(
     blocks: impl Iterator<Item = Result<StoredBlock, StateError>> + Send + 'static,
 ) -> Result<(), StateError> {
     let index = index.clone();
-    let prepended = tokio::task::spawn_blocking(move || index.prepend(heights, blocks)).await;
+    let prepended = crate::spawn::blocking(move || index.prepend(heights, blocks)).await;
     prepended.map_err(|error| StateError(error.to_string()))?
 }

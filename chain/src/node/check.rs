@@ -1,7 +1,7 @@
 //! Checks for problems that would keep a validator from starting, without changing anything.
 
 use wmall_chain_api::{GenesisFiles, KeyFile};
-use wmall_client::ClientConfig;
+use wmall_client_store::ClientConfig;
 use wmall_ledger::Genesis;
 use wmall_runtime::listeners;
 use wmall_transport::Identity;

@@ -2,7 +2,7 @@
 
 use prometheus::{Gauge, IntGauge};
 use wmall_chain_api::StatusView;
-use wmall_client::ClientConfig;
+use wmall_client_store::ClientConfig;
 use wmall_runtime::metrics::{Metrics, MetricsError, ServerMetrics, set};
 use wmall_runtime::{Ops, Readiness};
 

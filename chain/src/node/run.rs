@@ -4,7 +4,7 @@ use std::sync::{Arc, Weak};
 
 use tokio::sync::{mpsc, oneshot};
 use wmall_chain_api::{GenesisFiles, KeyFile};
-use wmall_client::ClientConfig;
+use wmall_client_store::ClientConfig;
 use wmall_rbft::Rbft;
 use wmall_runtime::control::Control;
 use wmall_runtime::metrics::Metrics;
@@ -52,7 +52,7 @@ pub(crate) async fn run_on(
     let control = Control::bind(&config.raw.data_dir).map_err(RunError::Control)?;
     let (own_key, settings) = (key.clone(), config.clone());
     // Opening may replay many blocks, so it runs on a blocking thread.
-    let opened = tokio::task::spawn_blocking(move || open(&settings, &disks, &own_key, &genesis)).await;
+    let opened = crate::spawn::blocking(move || open(&settings, &disks, &own_key, &genesis)).await;
     let Opened { parts, votes, config: parameters, is_closed } =
         opened.map_err(|_| RunError::Ended("the task that opens the data directory"))??;
     let _ = inside.send(Arc::downgrade(&parts));

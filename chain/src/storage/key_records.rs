@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use wmall_chain_api::KeyFile;
-use wmall_client::{Keyring, ReaderId, ReaderKey, SealKeys};
+use wmall_client_store::{Keyring, ReaderId, ReaderKey, SealKeys};
 use wmall_proto::FileId;
 use wmall_rbft::{ChainId, Epoch, PublicKey};
 use wmall_runtime::folder::write_durably;

@@ -158,7 +158,7 @@ impl Ledger {
     pub(crate) async fn flush(&self) {
         // A snapshot thread that still reads the state would block the next start.
         let snapshots = self.snapshots.clone();
-        let _ = tokio::task::spawn_blocking(move || snapshots.interrupt()).await;
+        let _ = crate::spawn::blocking(move || snapshots.interrupt()).await;
         self.state().flush();
         self.blocks.flush();
     }

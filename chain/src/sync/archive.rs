@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::Mutex;
 use wmall_archive::{ArchiveName, Kind, SegmentProof};
-use wmall_client::ClientConfig;
+use wmall_client_store::ClientConfig;
 use wmall_ledger::{ArchiveRule, CertifiedCheckpoint, Header, LightClient};
 use wmall_rbft::{Certificate, Epoch, Sequence};
 use wmall_traces::Frame;

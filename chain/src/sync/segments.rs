@@ -211,7 +211,7 @@ impl Recovery {
         let mut reader = SegmentReader::open(BufReader::new(File::open(&path)?), &syncer.ledger.chain)?;
         loop {
             let (from, ledger) = (syncer.ledger.state().head().sequence.next(), syncer.ledger.clone());
-            let blocks = tokio::task::spawn_blocking(move || {
+            let blocks = crate::spawn::blocking(move || {
                 let blocks = next_blocks(&mut reader, proven, from..=wanted, &ledger);
                 (reader, blocks)
             });

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use wmall_chain_api::KeyFile;
-use wmall_client::ClientConfig;
+use wmall_client_store::ClientConfig;
 use wmall_ledger::{ArchiveRule, Genesis};
 use wmall_rbft::Sequence;
 

@@ -13,7 +13,7 @@ use quick_cache::sync::Cache;
 use quick_cache::{OptionsBuilder, Weighter};
 use s3s::{S3Result, s3_error};
 use tokio_util::task::AbortOnDropHandle;
-use wmall_client::{Client, ClientError, Opener, SealKeys, content_size};
+use wmall_client_store::{Client, ClientError, Opener, SealKeys, content_size};
 use wmall_manifest::Manifest;
 use wmall_proto::challenge::LEAF;
 use wmall_proto::{ChunkId, PoolId};

@@ -7,7 +7,7 @@ use http::Extensions;
 use s3s::auth::Credentials;
 use s3s::{S3Error, S3Result, s3_error};
 
-use wmall_client::Client;
+use wmall_client_store::Client;
 use wmall_proto::{BucketName, ObjectName};
 
 use crate::config::Config;

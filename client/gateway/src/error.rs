@@ -2,7 +2,7 @@
 
 use http::StatusCode;
 use s3s::{S3Error, S3ErrorCode as S3, S3Result};
-use wmall_client::ClientError;
+use wmall_client_store::ClientError;
 use wmall_proto::ErrorCode;
 
 /// Builds an error with a code that `s3s` does not define.

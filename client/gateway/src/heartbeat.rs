@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
-use wmall_client::Client;
+use wmall_client_store::Client;
 use wmall_proto::ErrorCode;
 use wmall_proto::health::{GatewayReport, Validity};
 use wmall_runtime::clock::now_ms;

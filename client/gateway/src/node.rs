@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
-use wmall_client::{Client, ClientConfig};
+use wmall_client_store::{Client, ClientConfig};
 use wmall_proto::Role;
 use wmall_runtime::metrics::{Metrics, set};
 use wmall_runtime::ops::Telemetry;

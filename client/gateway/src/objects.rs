@@ -5,7 +5,7 @@ use std::sync::Arc;
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
 use s3s::S3Result;
-use wmall_client::{Client, SealKeys};
+use wmall_client_store::{Client, SealKeys};
 use wmall_manifest::Manifest;
 use wmall_proto::attributes::Attributes;
 use wmall_proto::file::ObjectRecord;

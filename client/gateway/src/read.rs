@@ -6,7 +6,7 @@ use futures_util::{StreamExt, stream};
 use http::{Extensions, HeaderMap, Method, StatusCode, Uri};
 use s3s::route::S3Route;
 use s3s::{Body, S3Request, S3Response, S3Result, s3_error};
-use wmall_client::Source;
+use wmall_client_store::Source;
 use wmall_proto::file::ObjectRecord;
 
 use crate::attributes::{CONTENT_HEADERS, etag_of, set, time};

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use quick_cache::sync::Cache;
 use s3s::{S3Result, s3_error};
 use tokio::sync::{Mutex, Semaphore};
-use wmall_client::Client;
+use wmall_client_store::Client;
 use wmall_proto::ErrorCode;
 use wmall_proto::access_key::{KeyGrant, KeyId};
 

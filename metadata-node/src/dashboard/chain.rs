@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use tokio::sync::{Notify, watch};
-use wmall_client::{ChainClient, ChainConfig, ChainError, chain_health};
+use wmall_client_light::{ChainConfig, ChainError, Network, chain_health};
 use wmall_dashboard::{BlockFacts, Validator, ValidatorAnswer};
 use wmall_proto::health::Finding;
 
@@ -28,7 +28,7 @@ struct Heard {
 
 /// Polls the validators and caches the latest result.
 pub(super) struct ChainWatch {
-    client: ChainClient,
+    client: Network,
     latest: watch::Sender<Option<Heard>>,
     /// Wakes the polling task early.
     asked: Notify,
@@ -37,7 +37,7 @@ pub(super) struct ChainWatch {
 impl ChainWatch {
     /// Creates the poller. Fails if the genesis or the credential files cannot be loaded.
     pub(super) fn new(config: &ChainConfig) -> Result<Self, ChainError> {
-        let client = ChainClient::new(config, LIMIT)?;
+        let client = Network::open(config, LIMIT)?;
         Ok(Self { client, latest: watch::Sender::new(None), asked: Notify::new() })
     }
 

@@ -6,7 +6,7 @@ use axum::body::Body;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use tokio::sync::Semaphore;
-use wmall_client::{Client, ClientConfig, Source};
+use wmall_client_store::{Client, ClientConfig, Source};
 use wmall_proto::{BucketName, ObjectName};
 
 /// Limits the memory and bandwidth that downloads take from the metadata node.

@@ -20,7 +20,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use wmall_client::{ChainConfig, ChainError};
+use wmall_client_light::{ChainConfig, ChainError};
 use wmall_proto::health::Finding;
 use wmall_proto::ids::ClusterId;
 use wmall_proto::rpc::CallKind;

@@ -11,7 +11,7 @@ use axum::middleware::{Next, from_fn};
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{Html, IntoResponse, Redirect, Response};
 use axum::routing::get;
-use wmall_client::ChainError;
+use wmall_client_light::ChainError;
 use wmall_dashboard::{
     FileFacts, Head, LIVE_PATH, Overview, SCRIPT, SCRIPT_PATH, STYLE, STYLE_PATH, block_page, bucket_page,
     buckets_page, file_page, message_page, node_page, overview_page, overview_sections,

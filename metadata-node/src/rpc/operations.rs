@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
 
-use wmall_client::finding_codes;
+use wmall_client_light::finding_codes;
 use wmall_placement::{Drafted, DrainPreview, preview_drain, preview_layout};
 use wmall_proto::grade::GradeCounts;
 use wmall_proto::health::MEMBER_SILENT_MS;

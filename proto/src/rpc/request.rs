@@ -424,7 +424,7 @@ impl Encode for DataRequest {
 impl<C> Decode<C> for DataRequest {
     fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<Self, DecodeError> {
         let found = u32::decode(decoder)?;
-        match CallKind::ALL.into_iter().find(|kind| *kind as u32 == found) {
+        match CallKind::EVERY.iter().copied().find(|kind| *kind as u32 == found) {
             Some(CallKind::Challenge) => Decode::decode(decoder).map(Self::Challenge),
             Some(CallKind::ListPieces) => Decode::decode(decoder).map(Self::ListPieces),
             Some(CallKind::Attest) => Decode::decode(decoder).map(Self::Attest),

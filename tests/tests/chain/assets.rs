@@ -3,8 +3,8 @@
 use super::*;
 
 /// A key file with the two forms of its account.
-pub(super) struct User {
-    pub(super) key: String,
+pub(crate) struct User {
+    pub(crate) key: String,
     pub(super) address: String,
     public_key: String,
 }
@@ -15,11 +15,11 @@ impl User {
         Self::of(cluster, cluster.path(name))
     }
 
-    pub(super) fn operator(cluster: &Cluster) -> Self {
+    pub(crate) fn operator(cluster: &Cluster) -> Self {
         Self::of_devnet(cluster, "operator")
     }
 
-    pub(super) fn of_devnet(cluster: &Cluster, name: &str) -> Self {
+    pub(crate) fn of_devnet(cluster: &Cluster, name: &str) -> Self {
         Self::of(cluster, cluster.folder().join(format!("accounts/{name}.key")).display().to_string())
     }
 
@@ -53,7 +53,7 @@ impl User {
 }
 
 /// Like [`enact`], for a subcommand of `chain council`.
-pub(super) fn decide(cluster: &Cluster, args: &[&str]) {
+pub(crate) fn decide(cluster: &Cluster, args: &[&str]) {
     enact(cluster, &[&["chain", "council"], args].concat());
 }
 
@@ -66,7 +66,7 @@ pub(super) fn enact(cluster: &Cluster, command: &[&str]) {
 }
 
 #[track_caller]
-pub(super) fn assert_says(text: &str, part: &str) {
+pub(crate) fn assert_says(text: &str, part: &str) {
     assert!(text.contains(part), "{part:?} is not in: {text}");
 }
 

@@ -9,7 +9,7 @@ pub(super) fn up_with_merchants(options: &[&str]) -> Cluster {
     Cluster::up_with(&[&VALIDATORS_ALONE[..], &["--segment-blocks", "0", "--merchants"], options].concat())
 }
 
-pub(super) fn words(command: &str) -> Vec<&str> {
+pub(crate) fn words(command: &str) -> Vec<&str> {
     command.split(' ').collect()
 }
 

@@ -1,7 +1,7 @@
 //! Tests the upgrade of a loaded chain from protocol 1 to protocol 2.
 
+use super::assets::{User, decide};
 use super::*;
-use crate::assets::{User, decide};
 
 #[test]
 fn a_loaded_chain_is_upgraded_and_rebuilt_from_its_archive() {

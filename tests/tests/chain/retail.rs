@@ -197,9 +197,9 @@ async fn stated(cluster: &Cluster, merchant: AccountId) -> BTreeMap<String, u64>
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the Online Retail data; `make test-real` runs it"]
+#[ignore = "real: needs the Online Retail data"]
 async fn a_real_shop_is_replayed_and_its_statements_match() {
-    let invoices = PathBuf::from(std::env::var("WMALL_INVOICES").expect("WMALL_INVOICES names invoices.csv"));
+    let Some(invoices) = wmall_tests::skip::real_data("WMALL_INVOICES").map(PathBuf::from) else { return };
     let (lines, until) =
         (invoices.with_file_name("lines.csv.gz"), std::env::var("WMALL_UNTIL").unwrap_or("2011".into()));
     let script = wmall_tests::repository().join("tests/retail/totals.py");

@@ -7,19 +7,28 @@ use super::points::up_with_merchants;
 use super::*;
 
 /// A directory in which both packages are installed.
-pub(super) struct Installed<'a> {
+pub(crate) struct Installed<'a> {
     cluster: &'a Cluster,
     directory: tempfile::TempDir,
 }
 
 impl<'a> Installed<'a> {
     pub(super) fn new(cluster: &'a Cluster) -> Self {
+        Self::from_source(cluster, wmall_tests::repository())
+    }
+
+    /// Installs the packages of the checkout or the release at `source`.
+    pub(crate) fn from_source(cluster: &'a Cluster, source: &Path) -> Self {
         let this = Self { cluster, directory: tempfile::tempdir().unwrap() };
+        std::os::unix::fs::symlink(source, this.directory.path().join("source")).unwrap();
+        // Packing writes to the package's directory, so concurrent tests each pack a copy.
         this.shell(
             r#"cp "$REPOSITORY"/tests/sdk/*.* .
-               pip wheel -q --no-deps --no-build-isolation "$REPOSITORY/client/python"
+               pip wheel -q --no-deps --no-build-isolation source/client/python
                pip install -q --no-deps --target python wmall-*.whl
-               npm pack --silent "$REPOSITORY/client/js"
+               tar -C source/client --exclude node_modules --exclude dist -c js | tar -x
+               ln -s "$REPOSITORY/client/js/node_modules" js/
+               npm pack --silent ./js
                echo '{"type": "module"}' >package.json
                npm install --silent --prefer-offline --no-audit --no-fund ./wmall-*.tgz"#,
         );
@@ -27,15 +36,19 @@ impl<'a> Installed<'a> {
     }
 
     /// Runs a script with the variables of the READMEs, and returns its output.
-    pub(super) fn shell(&self, script: &str) -> String {
+    pub(crate) fn shell(&self, script: &str) -> String {
         let config = ClientConfig::load(Path::new(&self.cluster.config())).unwrap().chain.unwrap();
         let repository = wmall_tests::repository();
         let tools = repository.join("target/tools/python/bin");
+        let node_tools = repository.join("client/js/node_modules/.bin");
         assert!(tools.exists(), "run `make sdk-tools`");
         let output = Command::new("bash")
             .args(["-ec", script])
             .current_dir(&self.directory)
-            .env("PATH", format!("{}:{}", tools.display(), std::env::var("PATH").unwrap()))
+            .env(
+                "PATH",
+                format!("{}:{}:{}", tools.display(), node_tools.display(), std::env::var("PATH").unwrap()),
+            )
             .env("PYTHONPATH", "python")
             .env("REPOSITORY", repository)
             .env(

@@ -10,7 +10,7 @@ use super::assets::{User, assert_says};
 use super::points::{up_with_merchants, words};
 use super::*;
 
-fn card(cluster: &Cluster, shop: &User, member: &str) -> (i64, i64) {
+pub(crate) fn card(cluster: &Cluster, shop: &User, member: &str) -> (i64, i64) {
     let card = cluster.json(&["points", "balance", "--key", &shop.key, "--member", member]);
     let number = |name: &str| card[name].as_str().unwrap().parse().unwrap();
     (number("balance"), number("debt"))
@@ -61,9 +61,9 @@ fn an_import_counts_once_despite_kills() {
 }
 
 #[test]
-#[ignore = "needs the Online Retail invoices; `make test-real` runs it"]
+#[ignore = "real: needs the Online Retail invoices"]
 fn a_real_year_of_invoices_is_imported_despite_kills() {
-    let file = std::env::var("WMALL_INVOICES").expect("WMALL_INVOICES names invoices.csv");
+    let Some(file) = wmall_tests::skip::real_data("WMALL_INVOICES") else { return };
     let cluster = &up_with_merchants(&["1", "--explorer"]);
     let shop = User::of_devnet(cluster, "merchant-1");
     let columns = "reference=invoice,member=customer,amount=total_milli_gbp";
@@ -97,7 +97,7 @@ console.log(`${supply} ${debt} ${(await chain.card("TEA", "17850", shop.memberSe
 const SECRET: &str = "sixteen bytes or more";
 
 /// A connector's process, which is killed on drop, and its address.
-struct Connector(Child, String);
+pub(crate) struct Connector(Child, String);
 
 impl Drop for Connector {
     fn drop(&mut self) {
@@ -107,7 +107,7 @@ impl Drop for Connector {
 }
 
 impl Connector {
-    fn start(cluster: &Cluster, shop: &User) -> Self {
+    pub(crate) fn start(cluster: &Cluster, shop: &User) -> Self {
         let secret = cluster.write("webhook.secret", format!("{SECRET}\r\n").as_bytes());
         let mut command = Command::new(wmall_tests::binary());
         command

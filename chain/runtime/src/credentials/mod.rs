@@ -22,7 +22,7 @@ pub use self::state::{
 };
 use crate::audience::Audience;
 use crate::codes::Failure;
-use crate::module::{Module, NoSection, body, decoded, emit};
+use crate::module::{Module, NoSection, body, emit};
 use crate::payments::once;
 use crate::proof::Claim;
 
@@ -111,6 +111,7 @@ impl Module for Credentials {
     ];
 
     type Act = Act;
+    type Due = PurposeId;
     type Event = Event;
     type Query = Query;
     type Response = Option<Purpose>;
@@ -134,8 +135,8 @@ impl Module for Credentials {
         }
     }
 
-    fn run_due(payload: &[u8], context: &mut Context<'_, '_>) -> Result<(), Failure> {
-        purposes::return_budget(context, &decoded(payload)?)
+    fn run_due(due: Self::Due, context: &mut Context<'_, '_>) -> Result<(), Failure> {
+        purposes::return_budget(context, &due)
     }
 
     fn proof(act: &mut Act) -> Option<&mut Vec<u8>> {

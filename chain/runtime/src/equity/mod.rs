@@ -149,7 +149,7 @@ pub(crate) enum Response {
 
 /// A scheduled action.
 #[derive(Encode, Decode)]
-enum Due {
+pub(crate) enum Due {
     Release { month: u32 },
     Split,
 }
@@ -257,6 +257,7 @@ impl Module for Equity {
         (income::NO_DIVIDEND.0, "no dividends have accrued to this account since its last claim"),
     ];
     type Act = Act;
+    type Due = Due;
     type Event = ();
     type Query = Query;
     type Response = Response;
@@ -277,8 +278,8 @@ impl Module for Equity {
         }
     }
 
-    fn run_due(payload: &[u8], context: &mut Context<'_, '_>) -> Result<(), Failure> {
-        match decoded(payload)? {
+    fn run_due(due: Self::Due, context: &mut Context<'_, '_>) -> Result<(), Failure> {
+        match due {
             Due::Release { month } => release(context, month),
             Due::Split => income::split(context).map(|()| schedule_split(context)),
         }

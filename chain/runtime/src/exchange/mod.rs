@@ -15,7 +15,7 @@ use self::rate::{MANY_CHANGES, STEEP_CHANGE};
 use crate::audience::Audience;
 use crate::codes::{Code, Failure};
 use crate::members::{self, Right};
-use crate::module::{Module, NoSection, emit, require};
+use crate::module::{Module, NoDue, NoSection, emit, require};
 use crate::payments::once;
 use crate::point::{BPS, DAY_S, EXCHANGE_MODULE, after, parameter, shown};
 use crate::points::{self, PROGRAMS, Program};
@@ -353,6 +353,7 @@ impl Module for Exchange {
     ];
 
     type Act = Act;
+    type Due = NoDue;
     type Event = Event;
     type Query = Query;
     type Response = Response;

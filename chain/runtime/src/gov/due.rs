@@ -5,7 +5,7 @@ use wmall_ledger::AccountId;
 use wmall_rbft::PublicKey;
 
 #[derive(Encode, Decode)]
-pub(super) enum Due {
+pub(crate) enum Due {
     Unlock(AccountId),
     OpenRollCall(u64),
     CloseRollCall,

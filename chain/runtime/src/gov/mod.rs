@@ -276,6 +276,7 @@ impl Module for Gov {
         ),
     ];
     type Act = Act;
+    type Due = Due;
     type Event = Event;
     type Query = Query;
     type Response = Response;
@@ -300,8 +301,8 @@ impl Module for Gov {
         }
     }
 
-    fn run_due(payload: &[u8], context: &mut Context<'_, '_>) -> Result<(), Failure> {
-        match decoded(payload)? {
+    fn run_due(due: Self::Due, context: &mut Context<'_, '_>) -> Result<(), Failure> {
+        match due {
             Due::Unlock(member) => locks::release(context, &member)?,
             Due::OpenRollCall(number) => roll_call::open(context, number),
             Due::CloseRollCall => roll_call::close(context),

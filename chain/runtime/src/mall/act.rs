@@ -261,7 +261,7 @@ impl Event {
 
 /// A scheduled action.
 #[derive(Encode, Decode)]
-pub(super) enum Due {
+pub(crate) enum Due {
     /// The deadline of an order's state.
     Order(u64),
     /// The start or the end of an auction's period. The value is the auction's position.

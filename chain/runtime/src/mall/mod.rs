@@ -35,7 +35,7 @@ pub use self::storefront::{Offer, OfferedVariant, Results, Search, score};
 use crate::audience::Audience;
 use crate::codes::Failure;
 use crate::members::{Right, authorize};
-use crate::module::{Module, NoSection, decoded};
+use crate::module::{Module, NoSection};
 use crate::payments::once;
 use crate::point::MALL_MODULE;
 
@@ -49,6 +49,7 @@ impl Module for Mall {
     const ERRORS: &'static [(u16, &'static str)] = rules::ERRORS;
 
     type Act = Act;
+    type Due = Due;
     type Event = Event;
     type Query = Query;
     type Response = Response;
@@ -90,8 +91,8 @@ impl Module for Mall {
         }
     }
 
-    fn run_due(payload: &[u8], context: &mut Context<'_, '_>) -> Result<(), Failure> {
-        match decoded(payload)? {
+    fn run_due(due: Self::Due, context: &mut Context<'_, '_>) -> Result<(), Failure> {
+        match due {
             Due::Order(order) => steps::expire(context, order),
             Due::Auction(at) => ads::advance(context, at),
         }

@@ -4,7 +4,7 @@ use bincode::{Decode, Encode};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use wmall_ledger::json::Decimal;
-use wmall_ledger::{AccountId, Position, Table};
+use wmall_ledger::{AccountId, Citation, Citing, Position, Table};
 
 use super::state::FileHash;
 use crate::point::{DAY_MS, MALL_MODULE, position};
@@ -93,6 +93,22 @@ pub struct Delivery {
     pub bucket: String,
     /// The BLAKE3 hash of the sealed address. The object's name derives from it and from the buyer.
     pub digest: FileHash,
+}
+
+impl Citation for Delivery {
+    fn bucket(&self) -> &str {
+        &self.bucket
+    }
+
+    fn digest(&self) -> [u8; 32] {
+        self.digest.0
+    }
+}
+
+impl Citing for Order {
+    fn citation(&self) -> Option<(AccountId, &(dyn Citation + Sync))> {
+        Some((self.buyer, self.delivery.as_ref()?))
+    }
 }
 
 /// How the payment of a closed order was divided.

@@ -125,7 +125,7 @@ pub struct Pair {
 
 /// A scheduled action.
 #[derive(Encode, Decode)]
-pub(super) enum Due {
+pub(crate) enum Due {
     Auction(AssetId),
     Expire(u128),
 }

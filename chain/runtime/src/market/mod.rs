@@ -212,6 +212,7 @@ impl Module for Market {
         (IS_FIRM.0, "the order has displaced another one, so it cannot be cancelled before the next auction"),
     ];
     type Act = Act;
+    type Due = Due;
     type Event = ();
     type Query = Query;
     type Response = Response;
@@ -247,8 +248,8 @@ impl Module for Market {
         }
     }
 
-    fn run_due(payload: &[u8], context: &mut Context<'_, '_>) -> Result<(), Failure> {
-        match decoded(payload)? {
+    fn run_due(due: Self::Due, context: &mut Context<'_, '_>) -> Result<(), Failure> {
+        match due {
             Due::Auction(asset) => auction::run(context, asset),
             Due::Expire(at) => book::withdraw_at(context, at),
         }

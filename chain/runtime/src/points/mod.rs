@@ -22,7 +22,7 @@ pub use self::state::{
 use crate::audience::Audience;
 use crate::codes::{Code, Failure};
 use crate::members::{self, Role};
-use crate::module::{Module, NoSection, all, call, decoded, is_text, page, require};
+use crate::module::{Module, NoDue, NoSection, all, call, decoded, is_text, page, require};
 use crate::payments::{REFERENCE_RULE, once};
 use crate::point::{AMOUNT_RULE, EXCHANGE_MODULE, MALL_MODULE, PAGE, POINTS_MODULE, balance, positions, sum};
 
@@ -169,6 +169,7 @@ impl Module for Points {
     ];
 
     type Act = Act;
+    type Due = NoDue;
     type Event = Event;
     type Query = Query;
     type Response = Response;

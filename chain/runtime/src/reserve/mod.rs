@@ -20,7 +20,7 @@ use crate::audience::Audience;
 use crate::codes::{Code, Failure};
 use crate::exchange::{Market, within_limit};
 use crate::members::MEMBERS;
-use crate::module::{Module, NoSection, all, decoded, page, require};
+use crate::module::{Module, NoSection, all, page, require};
 use crate::payments::{REFERENCE_RULE, once};
 use crate::point::{
     AMOUNT_RULE, BPS, NO_POINT, PAGE, POINT, POINT_DECIMALS, RESERVE_MODULE, balance, point, positions, sum,
@@ -206,6 +206,7 @@ impl Module for Reserve {
     ];
 
     type Act = Act;
+    type Due = (u32, u64);
     type Event = ();
     type Query = Query;
     type Response = Response;
@@ -250,8 +251,8 @@ impl Module for Reserve {
     }
 
     /// Forgets a withdrawal at its deadline, unless it was decided. The ledger returns its hold.
-    fn run_due(payload: &[u8], context: &mut Context<'_, '_>) -> Result<(), Failure> {
-        money::remove(context, decoded(payload)?, false);
+    fn run_due(due: Self::Due, context: &mut Context<'_, '_>) -> Result<(), Failure> {
+        money::remove(context, due, false);
         Ok(())
     }
 

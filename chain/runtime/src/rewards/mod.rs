@@ -115,7 +115,7 @@ pub(crate) enum Response {
 
 /// A scheduled action.
 #[derive(Encode, Decode)]
-enum Due {
+pub(crate) enum Due {
     Day,
     Close,
     PayStorage { period: u32 },
@@ -230,6 +230,7 @@ impl Module for Rewards {
         ),
     ];
     type Act = Act;
+    type Due = Due;
     type Event = ();
     type Query = Query;
     type Response = Response;
@@ -252,8 +253,8 @@ impl Module for Rewards {
         }
     }
 
-    fn run_due(payload: &[u8], context: &mut Context<'_, '_>) -> Result<(), Failure> {
-        match decoded(payload)? {
+    fn run_due(due: Self::Due, context: &mut Context<'_, '_>) -> Result<(), Failure> {
+        match due {
             Due::Day => {
                 if let Some(next_ms) = validators::pay_day(context)? {
                     context.schedule(Time(next_ms), encode(&Due::Day));

@@ -254,6 +254,7 @@ impl Module for Settlement {
     ];
 
     type Act = Act;
+    type Due = Due;
     type Event = Event;
     type Query = Query;
     type Response = Response;
@@ -280,8 +281,8 @@ impl Module for Settlement {
         }
     }
 
-    fn run_due(payload: &[u8], context: &mut Context<'_, '_>) -> Result<(), Failure> {
-        match decoded(payload)? {
+    fn run_due(due: Self::Due, context: &mut Context<'_, '_>) -> Result<(), Failure> {
+        match due {
             Due::Close { merchant } => periods::close(context, &members::member(context, &merchant)?),
             Due::Pay { merchant, period } => {
                 let merchant = members::member(context, &merchant)?;

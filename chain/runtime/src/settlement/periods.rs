@@ -50,7 +50,7 @@ const MAX_TURNOVER: u64 = 4;
 
 /// A scheduled action.
 #[derive(Encode, Decode)]
-pub(super) enum Due {
+pub(crate) enum Due {
     Close { merchant: AccountId },
     Pay { merchant: AccountId, period: u32 },
 }

@@ -193,7 +193,12 @@ impl Chain {
     }
 
     fn copy(&self) -> Self {
-        Self { state: self.state.clone(), blocks: self.blocks.clone(), ..*self }
+        Self {
+            state: self.state.clone(),
+            blocks: self.blocks.clone(),
+            recorder: self.recorder.clone(),
+            ..*self
+        }
     }
 
     fn by(&mut self, who: u8, body: Body) -> Transaction {

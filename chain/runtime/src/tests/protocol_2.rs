@@ -2,7 +2,8 @@
 
 use serde_json::json;
 use wmall_ledger::{
-    AssetTerms, Fault, Holding, Reader, StateError, Table, council, fee_pot, held, would_skip,
+    AssetTerms, Fault, Holding, NEWEST_PROTOCOL, Reader, StateError, Table, council, fee_pot, held,
+    would_skip,
 };
 use wmall_rbft::Ed25519Signer;
 
@@ -107,22 +108,25 @@ fn the_next_protocol_starts_with_an_epoch_once_all_validators_support_it() {
     assert_eq!((chain.send(1, pay(2, 5, "a")), chain.decide(&permit), chain.protocol()), (0, 0, (2, None)));
     assert_eq!(chain.decide(&chain.upgrade(3, &[20, 21, 22])), 400);
     assert_eq!(chain.decide(&chain.upgrade(3, &[20, 21, 22, 23])), 0);
-    chain.epoch = Epoch(2);
     // This release follows the decision for a version that it does not know, and then stops.
-    assert_eq!(chain.decide(&chain.upgrade(4, &[20, 21, 22, 23])), 0);
+    let unknown = NEWEST_PROTOCOL + 1;
+    for protocol in 4..=unknown {
+        chain.epoch.0 += 1;
+        assert_eq!(chain.decide(&chain.upgrade(protocol, &[20, 21, 22, 23])), 0);
+    }
     let (sequence, none) = (Sequence(chain.sequence + 1), Digest([0; 32]));
     let block = Block {
         sequence,
-        epoch: Epoch(3),
+        epoch: Epoch(chain.epoch.0 + 1),
         time: Time(NOW + 99),
         parent: none,
         proposal: none,
         transactions: vec![],
     };
     let StateError(why) = execute(&Modules, &chain.state, &block).unwrap_err();
-    assert!(why.contains("protocol 4") && why.contains("newer release"), "{why}");
+    assert!(why.contains(&format!("protocol {unknown}")) && why.contains("newer release"), "{why}");
     let older = Genesis { version: 1, ..genesis(FeeRule::FREE) };
-    assert_eq!(older.writes(&chain.state), Err(wmall_ledger::BadGenesis::Downgrade(3)));
+    assert_eq!(older.writes(&chain.state), Err(wmall_ledger::BadGenesis::Downgrade(NEWEST_PROTOCOL)));
 }
 
 #[test]

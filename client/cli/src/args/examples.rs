@@ -348,30 +348,50 @@ fn command_words(example: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-/// Adds an example to the help of every leaf command under `command`. `path` is the sequence of subcommand
-/// names that leads to `command`.
-pub(super) fn with_examples(command: clap::Command, path: &[String]) -> clap::Command {
-    let command = command.mut_subcommands(|inner| {
-        let path = [path, &[inner.get_name().to_string()]].concat();
-        with_examples(inner, &path)
-    });
-    let is_of_it =
-        |example: &&&str| command_words(example).take(path.len()).eq(path.iter().map(String::as_str));
-    match EXAMPLES.iter().find(is_of_it).filter(|_| !command.has_subcommands()) {
-        Some(example) => command.after_help(format!("Example:\n  {example}")),
-        None => command,
+/// Adds an example to the help of every leaf command. This runs at every start, so each command passes only its own
+/// examples on to its subcommands.
+pub(super) fn with_examples(root: clap::Command) -> clap::Command {
+    let all =
+        Vec::from_iter(EXAMPLES.iter().map(|text| Example { text, words: command_words(text).collect() }));
+    add_examples(root, 0, &Vec::from_iter(&all))
+}
+
+struct Example {
+    text: &'static str,
+    words: Vec<&'static str>,
+}
+
+fn add_examples(command: clap::Command, depth: usize, examples: &[&Example]) -> clap::Command {
+    if let Some(example) = examples.first().filter(|_| !command.has_subcommands()) {
+        return command.after_help(format!("Example:\n  {}", example.text));
     }
+    command.mut_subcommands(|inner| {
+        let name = inner.get_name();
+        let mut own = examples.to_vec();
+        own.retain(|example| example.words.get(depth) == Some(&name));
+        add_examples(inner, depth + 1, &own)
+    })
 }
 
 #[cfg(test)]
 mod tests {
+    use std::sync::LazyLock;
+
     use clap::FromArgMatches;
     use wmall_proto::Role;
     use wmall_proto::ids::ClusterId;
     use wmall_proto::join::{JoinAddress, JoinToken};
 
-    use super::super::{Args, command as command_line};
+    use super::super::Args;
     use super::*;
+
+    static COMMAND: LazyLock<clap::Command> = LazyLock::new(crate::args::command);
+    /// With the global options copied into each subcommand.
+    static BUILT: LazyLock<clap::Command> = LazyLock::new(|| {
+        let mut command = COMMAND.clone();
+        command.build();
+        command
+    });
 
     /// Returns the full name of every command that has no subcommands.
     fn leaves(command: &clap::Command, path: &str) -> Vec<String> {
@@ -419,10 +439,10 @@ mod tests {
         }
         // The key may come from the environment too, through `export WMALL_KEY=…`.
         words.insert(0, "wmall".into());
-        let found = command_line().try_get_matches_from(&words).or_else(|error| {
+        let found = COMMAND.clone().try_get_matches_from(&words).or_else(|error| {
             let lacks_key = error.kind() == clap::error::ErrorKind::MissingRequiredArgument;
             words.extend(["--key".into(), "k".into()]);
-            if lacks_key { command_line().try_get_matches_from(words) } else { Err(error) }
+            if lacks_key { COMMAND.clone().try_get_matches_from(words) } else { Err(error) }
         });
         let parsed = found.and_then(|found| Args::from_arg_matches(&found));
         assert!(parsed.is_ok(), "{line}: {}", parsed.unwrap_err());
@@ -431,8 +451,7 @@ mod tests {
     /// Asserts that the subcommands and options in `line` exist. A command quoted in prose may omit arguments
     /// or list alternatives, so it is not parsed in full.
     fn assert_words_are_known(line: &str) {
-        let mut command = command_line();
-        command.build();
+        let mut command = &*BUILT;
         let mut is_value = false;
         for word in line.split_whitespace().take_while(|word| !word.contains('|')) {
             if let Some(long) = word.strip_prefix("--") {
@@ -441,7 +460,7 @@ mod tests {
                     "{line}: {word}"
                 );
             } else if !is_value && command.has_subcommands() && word.starts_with(char::is_lowercase) {
-                command = command.find_subcommand(word).unwrap_or_else(|| panic!("{line}: {word}")).clone();
+                command = command.find_subcommand(word).unwrap_or_else(|| panic!("{line}: {word}"));
             }
             is_value = word.starts_with('-') || word == "ROLE";
         }
@@ -483,10 +502,10 @@ mod tests {
     #[test]
     fn each_command_has_an_example_that_parses() {
         EXAMPLES.iter().for_each(|example| assert_parses(example));
-        for leaf in leaves(&command_line(), "") {
-            let words = || leaf.split(' ');
-            let has_one = |example: &&str| command_words(example).take(words().count()).eq(words());
-            assert!(EXAMPLES.iter().any(has_one), "{leaf} has no example");
+        for leaf in leaves(&COMMAND, "") {
+            let command = leaf.split(' ').fold(&*COMMAND, |outer, name| outer.find_subcommand(name).unwrap());
+            let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
+            assert!(help.contains(&format!(" {leaf}")), "{leaf} has no example");
         }
     }
 }

@@ -101,7 +101,7 @@ fn wanted_format(words: impl Iterator<Item = String>) -> Format {
 
 /// Builds the complete command definition, including examples and grouped help.
 pub(crate) fn command() -> clap::Command {
-    groups::with_grouped_help(examples::with_examples(with_hyphen_values(Args::command()), &[]))
+    groups::with_grouped_help(examples::with_examples(with_hyphen_values(Args::command())))
 }
 
 /// Lets every option that requires a value accept one that starts with a hyphen, as object and file names

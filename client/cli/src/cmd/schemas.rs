@@ -370,11 +370,12 @@ mod tests {
     #[test]
     fn each_schema_is_of_a_command() {
         let document = document();
+        let root = command();
         let names = document["properties"].as_object().unwrap().keys();
         for name in names.filter(|name| !["error", "log"].contains(&name.as_str())) {
-            let mut found = Some(command());
+            let mut found = Some(&root);
             for word in name.split(' ') {
-                found = found.and_then(|command| command.find_subcommand(word).cloned());
+                found = found.and_then(|command| command.find_subcommand(word));
             }
             assert!(found.is_some(), "there is no command {name}");
         }

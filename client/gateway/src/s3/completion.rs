@@ -9,7 +9,7 @@ use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
 use s3s::crypto::{Checksum, Md5};
 use s3s::dto::ETag;
 use s3s::{S3ErrorCode, S3Request, S3Response, S3Result, dto, s3_error};
-use wmall_client::Source;
+use wmall_client_store::Source;
 use wmall_proto::FileId;
 use wmall_proto::attributes::{Attributes, Part, Purpose};
 use wmall_proto::ids::{parse_hex, to_hex};

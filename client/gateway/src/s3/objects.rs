@@ -3,7 +3,7 @@
 use futures_util::{StreamExt, stream};
 use s3s::dto::ETag;
 use s3s::{S3ErrorCode, S3Request, S3Response, S3Result, dto, s3_error};
-use wmall_client::PutOptions;
+use wmall_client_store::PutOptions;
 use wmall_proto::attributes::{Attributes, Purpose};
 
 use super::write;

@@ -6,7 +6,7 @@ use futures_util::StreamExt;
 use http::HeaderMap;
 use s3s::dto::{CopySource, StreamingBlob};
 use s3s::{S3Result, TrailingHeaders, s3_error};
-use wmall_client::{ObjectWriter, PutOptions, SealKeys};
+use wmall_client_store::{ObjectWriter, PutOptions, SealKeys};
 use wmall_manifest::Manifest;
 use wmall_proto::attributes::{Attributes, Purpose};
 use wmall_proto::identity::Access;

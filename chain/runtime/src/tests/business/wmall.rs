@@ -1,5 +1,6 @@
 //! Tests of protocol 3, on top of the consortium of the points protocol.
 
+mod administration;
 mod association;
 mod income;
 mod mall;
@@ -69,8 +70,11 @@ impl Chain {
     /// Returns a consortium that has been upgraded to protocol 3, and has created WMALL.
     fn unlisted() -> Self {
         let mut chain = Self::consortium();
-        assert_eq!(chain.code(COUNCIL, create()), Code::UnknownModule as u16);
-        chain.ok(COUNCIL, chain.upgrade(3, &SEATS).body());
+        // While a later protocol is being recorded, the chain starts at that protocol.
+        if Reader(&chain.state).protocol().unwrap().0 == 2 {
+            assert_eq!(chain.code(COUNCIL, create()), Code::UnknownModule as u16);
+            chain.ok(COUNCIL, chain.upgrade(3, &SEATS).body());
+        }
         chain.pass(1);
         chain.ok(COUNCIL, create());
         chain

@@ -10,7 +10,7 @@ use wmall_chain_api::{
 };
 use wmall_chain_runtime::Sections;
 use wmall_chain_runtime::channels::{self, channel_name};
-use wmall_ledger::Predecessor;
+use wmall_ledger::{Genesis, NEWEST_PROTOCOL, Predecessor};
 use wmall_proto::BucketName;
 
 use super::account::{load, parse_key};
@@ -50,6 +50,9 @@ pub(crate) enum GenesisCommand {
         /// Make the chain a channel with this name, whose archive is sealed.
         #[arg(long, value_name = "NAME", conflicts_with = "successor_of")]
         channel: Option<wmall_proto::NodeName>,
+        /// Protocol version of the first block. Choose 3 if a validator or a follower runs release 0.2.0.
+        #[arg(long, default_value_t = NEWEST_PROTOCOL, value_name = "N", value_parser = clap::value_parser!(u16).range(3..=i64::from(NEWEST_PROTOCOL)))]
+        protocol: u16,
     },
     /// Add a validator to the genesis, signed with the validator's key.
     Add {
@@ -101,6 +104,7 @@ pub(crate) fn genesis(context: &Context, command: GenesisCommand) -> Result<(), 
             snapshots,
             archive,
             channel,
+            protocol,
         } => {
             let succeed = |(old, snapshots): (PathBuf, PathBuf)| {
                 let old = GenesisFiles::new(&old).load().map_err(|e| failed(&e))?;
@@ -123,6 +127,7 @@ pub(crate) fn genesis(context: &Context, command: GenesisCommand) -> Result<(), 
             let archive =
                 if archive { ArchiveEntry::Store(ArchiveRuleEntry::default()) } else { ArchiveEntry::None };
             let chain = ChainFile {
+                version: Genesis::version_for(protocol),
                 predecessor,
                 assets,
                 ..ChainFile::new(wmall_runtime::clock::now_ms(), council, archive)

@@ -167,3 +167,14 @@ fn the_buyback_and_the_treasury_stay_near_recent_prices() {
     chain.pass(DAY + HOUR);
     assert_eq!(chain.code(ALICE, trade(Side::Sell, 1, 0)), 1504);
 }
+
+#[test]
+fn only_its_owner_cancels_an_order_and_gets_its_funds_back() {
+    let mut chain = Chain::listed(&TRADERS);
+    chain.ok(ALICE, place(terms(Side::Buy, 1, 10_000)));
+    let cancel = Market::Cancel { order: chain.orders(ALICE)[0].id };
+    assert_ne!(chain.code(BOB, cancel.body()), 0);
+    assert!(chain.has(ALICE, POINT) < FUNDS);
+    chain.ok(ALICE, cancel.body());
+    assert_eq!((chain.orders(ALICE).len(), chain.has(ALICE, POINT)), (0, FUNDS));
+}

@@ -1,0 +1,167 @@
+//! The genesis directory that a chain's members pass around: `chain.toml`, and one signed file per validator
+//! in `validators/`.
+//!
+//! Validator files can be added in any order; all members compute the same chain id.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use serde::de::IntoDeserializer;
+use serde::{Deserialize, Serialize};
+use toml::de::DeTable;
+use wmall_ledger::{BadGenesis, FirstUpgrade, FirstValidator, Genesis};
+use wmall_rbft::{Checker, Signer, Zip215};
+
+use crate::chain_file::{ChainFile, Sections};
+use crate::encoded::{Bytes, Hex};
+use crate::files::{FileError, at, malformed, read, write_new};
+use crate::key_file::KeyFile;
+
+const CHAIN: &str = "chain.toml";
+const VALIDATORS: &str = "validators";
+/// The table of `chain.toml` that has the modules' sections.
+const MODULES: &str = "modules";
+
+/// A file in `validators/`.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ValidatorFile {
+    key: Hex,
+    address: String,
+    /// Signature by `key` over the contents of `chain.toml` and `address`.
+    signature: Bytes,
+}
+
+/// An error loading a genesis directory.
+#[derive(Debug, thiserror::Error)]
+pub enum GenesisError {
+    /// A file is unreadable or malformed, or has an invalid signature.
+    #[error(transparent)]
+    File(#[from] FileError),
+    /// The files do not describe a valid chain, for example because there are too few validators.
+    #[error(transparent)]
+    Genesis(#[from] BadGenesis),
+}
+
+/// A genesis directory. It does not interpret the modules' sections; `wmall_chain_api::GenesisFiles` does.
+pub struct GenesisDirectory {
+    folder: PathBuf,
+}
+
+impl GenesisDirectory {
+    /// Creates a handle for the directory `folder`, without accessing it.
+    pub fn new(folder: &Path) -> Self {
+        Self { folder: folder.to_path_buf() }
+    }
+
+    /// Returns whether the directory contains `chain.toml`.
+    pub fn exists(&self) -> bool {
+        self.folder.join(CHAIN).exists()
+    }
+
+    /// Creates the directory and writes `chain.toml`. Fails if that file exists.
+    ///
+    /// A protocol after [`FirstUpgrade::FROM`] is written as a [`FirstUpgrade`].
+    pub fn create(&self, chain: &ChainFile, sections: &Sections) -> Result<(), FileError> {
+        let mut chain = chain.clone();
+        let mut sections = sections.clone();
+        let mut notice = String::new();
+        let protocol = chain.genesis().protocol();
+        if protocol > FirstUpgrade::FROM {
+            chain.version = Genesis::version_for(FirstUpgrade::FROM);
+            sections.entry(FirstUpgrade(protocol).section()).or_default();
+            notice = format!(
+                "# Every validator and follower of this chain needs a release with protocol {protocol}.\n"
+            );
+        }
+        let modules = BTreeMap::from_iter((!sections.is_empty()).then_some((MODULES, sections)));
+        let text = toml::to_string(&chain)
+            .and_then(|chain| Ok(notice + &chain + "\n" + &toml::to_string(&modules)?));
+        self.begin(&text.map_err(|e| malformed(&self.folder.join(CHAIN), e))?)
+    }
+
+    fn begin(&self, chain: &str) -> Result<(), FileError> {
+        let validators = self.folder.join(VALIDATORS);
+        fs::create_dir_all(&validators).map_err(at(&validators))?;
+        write_new(&self.folder.join(CHAIN), chain, 0o644)
+    }
+
+    fn chain(&self) -> Result<(ChainFile, Sections), FileError> {
+        let path = self.folder.join(CHAIN);
+        let text = read(&path)?;
+        // Deserializing the parsed document keeps the line numbers in errors.
+        let parse = || {
+            let mut document = DeTable::parse(&text)?;
+            let modules = document.get_mut().remove(MODULES);
+            let sections =
+                modules.map(|modules| Sections::deserialize(modules.into_deserializer())).transpose()?;
+            Ok((ChainFile::deserialize(document.into_deserializer())?, sections.unwrap_or_default()))
+        };
+        parse().map_err(|mut error: toml::de::Error| {
+            error.set_input(Some(&text));
+            malformed(&path, error)
+        })
+    }
+
+    /// Returns the modules' sections. [`Self::load`] verifies them.
+    pub fn sections(&self) -> Result<Sections, FileError> {
+        Ok(self.chain()?.1)
+    }
+
+    /// Adds a validator's file, signed with its key, and returns the file's path. Fails if the key was
+    /// already added.
+    pub fn add(&self, key: &KeyFile, address: &str) -> Result<PathBuf, FileError> {
+        let address = address.to_string();
+        let (chain, sections) = self.chain()?;
+        let signature = key.signer().sign(&chain.signed(&sections, &address));
+        let public = Hex(key.public());
+        let path = self.folder.join(VALIDATORS).join(format!("{public}.toml"));
+        let file = ValidatorFile { key: public, address, signature: Bytes(signature.to_vec()) };
+        let text = toml::to_string(&file).map_err(|e| malformed(&path, e))?;
+        write_new(&path, &text, 0o644)?;
+        Ok(path)
+    }
+
+    /// Copies the genesis to the new directory `folder`. The copy is renamed into place once it is complete.
+    pub fn copy_to(&self, folder: &Path) -> Result<(), FileError> {
+        let part = folder.with_extension("new");
+        if part.exists() {
+            fs::remove_dir_all(&part).map_err(at(&part))?;
+        }
+        Self::new(&part).begin(&read(&self.folder.join(CHAIN))?)?;
+        for path in self.validator_files()? {
+            let name = path.file_name().unwrap_or_default();
+            write_new(&part.join(VALIDATORS).join(name), &read(&path)?, 0o644)?;
+        }
+        fs::rename(&part, folder).map_err(at(folder))
+    }
+
+    fn validator_files(&self) -> Result<Vec<PathBuf>, FileError> {
+        let folder = self.folder.join(VALIDATORS);
+        let paths = fs::read_dir(&folder).map_err(at(&folder))?.map(|entry| Ok(entry?.path()));
+        let paths: Vec<PathBuf> = paths.collect::<std::io::Result<_>>().map_err(at(&folder))?;
+        Ok(paths.into_iter().filter(|path| path.extension().is_some_and(|e| e == "toml")).collect())
+    }
+
+    /// Reads all files, verifies every signature and returns the genesis. Validators are ordered by public
+    /// key.
+    pub fn load(&self) -> Result<Genesis, GenesisError> {
+        let ((chain, sections), mut validators) = (self.chain()?, BTreeMap::new());
+        for path in self.validator_files()? {
+            let file: ValidatorFile = toml::from_str(&read(&path)?).map_err(|e| malformed(&path, e))?;
+            let signature = file.signature.0.try_into().unwrap_or([0; 64]);
+            if !Zip215.check(&file.key.0, &chain.signed(&sections, &file.address), &signature) {
+                return Err(malformed(
+                    &path,
+                    "the signature does not match this chain.toml, address and key",
+                )
+                .into());
+            }
+            validators.insert(file.key.0, FirstValidator { key: file.key.0, address: file.address });
+        }
+        let genesis = Genesis { validators: validators.into_values().collect(), ..chain.genesis() };
+        genesis.check()?;
+        Ok(genesis)
+    }
+}

@@ -1,0 +1,36 @@
+//! The part of the ledger's interface that needs none of its modules: key files, tokens, genesis files and a
+//! validator's status. Applications use these items through `wmall_chain_api`.
+
+#![warn(missing_docs)]
+
+mod address_secret;
+mod chain_file;
+mod code;
+mod conditions;
+mod config;
+mod encoded;
+mod files;
+mod genesis_directory;
+mod key_file;
+mod parameters;
+mod sealed_key;
+mod status;
+mod token;
+mod units;
+
+pub use address_secret::AddressSecret;
+pub use chain_file::{
+    ArchiveEntry, ArchiveRuleEntry, AssetEntry, BalanceEntry, ChainFile, CouncilEntry, PredecessorEntry,
+    Sections,
+};
+pub use code::ApiCode;
+pub use conditions::{ArchiveView, DiskView, RejoinView};
+pub use config::{ChainAccess, ChainConfig};
+pub use encoded::{Bytes, Hex};
+pub use files::{FileError, read_secret, write_secret};
+pub use genesis_directory::{GenesisDirectory, GenesisError};
+pub use key_file::{KeyFile, deserialize_key, deserialize_keys, parse_public_key};
+pub use parameters::{FeeView, ParametersView};
+pub use sealed_key::SealError;
+pub use status::{ProgressView, ProtocolView, ReleaseView, SeatView, StatusView};
+pub use token::{Token, TokenRole};

@@ -1,0 +1,85 @@
+//! Audits a range of blocks: checks that each block exists, is proven, and links to its parent.
+
+use std::ops::RangeInclusive;
+
+use schemars::JsonSchema;
+use serde::Serialize;
+use wmall_chain_api::Hex;
+use wmall_client_light::ChainError;
+use wmall_client_store::Progress;
+use wmall_ledger::Checkpoint;
+
+use crate::ChainClient;
+
+/// Summary of a successful audit.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct Audited {
+    /// Number of blocks verified.
+    pub blocks: u64,
+    /// Number of executed transactions (those with a receipt) in these blocks.
+    pub transactions: u64,
+    /// The hash of the last block.
+    pub last: Option<Hex>,
+}
+
+impl ChainClient {
+    /// Downloads and verifies all blocks in `heights`, with their batches and receipts. If `trusted` is
+    /// given, also checks that the chain still contains that checkpoint's block. `progress` receives the
+    /// number of blocks verified.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::NotFound`] if a block is not final yet. [`ChainError::NotProven`] if a check fails;
+    /// [`is_fork`](ChainError::is_fork) is then true if a validator reports a fork or proves a different last
+    /// block.
+    pub async fn audit(
+        &self,
+        heights: RangeInclusive<u64>,
+        trusted: Option<&Checkpoint>,
+        progress: &Progress,
+    ) -> Result<Audited, ChainError> {
+        for status in self.statuses().await.into_iter().filter_map(|(_, status)| status.ok()) {
+            if let Some(fork) = status.fork {
+                return Err(ChainError::forked(&format!("{} reports: {fork}", status.name)));
+            }
+        }
+        let last = *heights.end();
+        let (client, mut light) = (self.network.final_up_to(last).await?, None);
+        if let Some(trusted) = trusted {
+            let now = self.network.proven_block(&client, trusted.sequence.0, &mut light).await?;
+            if now.block.header.hash() != trusted.block {
+                let why =
+                    format!("block {} differs from the block of the trusted checkpoint", trusted.sequence);
+                return Err(ChainError::NotProven(why));
+            }
+        }
+        let (mut sum, mut before) = (Audited { blocks: 0, transactions: 0, last: None }, None);
+        for height in heights {
+            let header = {
+                let found = self.network.proven_block(&client, height, &mut light).await?;
+                sum.transactions += found.block.receipts.len() as u64;
+                found.block.header
+            };
+            if before.is_some_and(|before| before != header.parent) {
+                return Err(ChainError::NotProven(format!(
+                    "block {height} does not link to the previous block"
+                )));
+            }
+            before = Some(header.hash());
+            sum.blocks += 1;
+            progress(sum.blocks);
+        }
+        let others = self
+            .network
+            .ask_each(|client| async move { self.network.proven_block(&client, last, &mut None).await });
+        for (address, other) in others.await {
+            if other.is_ok_and(|other| before.is_some_and(|hash| hash != other.block.header.hash())) {
+                return Err(ChainError::forked(&format!(
+                    "{address} proves a different block at height {last}"
+                )));
+            }
+        }
+        sum.last = before.map(|hash| hash.into());
+        Ok(sum)
+    }
+}

@@ -1,0 +1,257 @@
+//! Executes an operation exactly once, even when other processes use the same key.
+//!
+//! Each attempt takes a random nonce lane. If another transaction wins the nonce, the operation is signed again,
+//! but only after a final checkpoint proves that the first attempt has not executed and no longer can. A
+//! rejection is no such proof: the validator that sent it still has the signed transaction.
+
+use std::time::{Duration, Instant};
+
+use jsonrpsee_ws_client::WsClient;
+use wmall_base::random;
+use wmall_chain_api::{ChainApiClient, Hex, KeyFile, Stage};
+use wmall_client_light::{ChainError, failed};
+use wmall_ledger::{
+    Account, Body, CertifiedCheckpoint, FinalReceipt, Header, MAX_LANES, TransactionId, account_key, decode,
+};
+use wmall_rbft::Digest;
+
+use crate::ChainClient;
+use crate::send::{Acknowledged, Unsent};
+use crate::signing::{Prepared, Provable};
+
+/// Initial and maximum delay between checks of whether an attempt can still execute.
+const FIRST_PAUSE: Duration = Duration::from_millis(300);
+const MAX_PAUSE: Duration = Duration::from_secs(2);
+/// Blocks per request when searching for an attempt.
+const PAGE: u64 = 16;
+
+/// A transaction that has reached the requested stage.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Executed {
+    /// The id of the attempt that reached the stage.
+    pub id: Hex,
+    /// The stage that the transaction has reached, with its receipt if it is final.
+    pub acknowledged: Acknowledged,
+}
+
+/// Why [`ChainClient::execute`] failed.
+#[derive(Debug, thiserror::Error)]
+#[error("{error}")]
+#[non_exhaustive]
+pub struct SendError {
+    /// The cause.
+    pub error: ChainError,
+    /// The id and expiry time (milliseconds since the Unix epoch) of a transaction that may still execute.
+    /// Check it with [`ChainClient::transaction_status`] before repeating the operation.
+    pub in_doubt: Option<(Hex, u64)>,
+}
+
+/// Claims a transaction id on this host until the result is dropped. Returns `Err` if another process, which
+/// must have built an identical transaction, has claimed it.
+#[cfg(target_os = "linux")]
+fn claim(id: &TransactionId) -> Result<Option<std::os::unix::net::UnixDatagram>, ()> {
+    use std::os::linux::net::SocketAddrExt;
+    use std::os::unix::net::{SocketAddr, UnixDatagram};
+    let name = SocketAddr::from_abstract_name(format!("wmall-transaction-{}", Hex(id.0)));
+    match name.and_then(|name| UnixDatagram::bind_addr(&name)) {
+        Err(error) if error.kind() == std::io::ErrorKind::AddrInUse => Err(()),
+        socket => Ok(socket.ok()),
+    }
+}
+
+#[cfg(not(target_os = "linux"))]
+fn claim(_: &TransactionId) -> Result<Option<()>, ()> {
+    Ok(None)
+}
+
+impl ChainClient {
+    /// Executes `body` for the key's own account and returns the proven final receipt. Shorthand for
+    /// [`Self::execute`] with [`Stage::Final`].
+    ///
+    /// # Errors
+    ///
+    /// Returns the [`SendError::error`] of [`Self::execute`]. After [`ChainError::Timeout`] or an
+    /// [unconfirmed](ChainError::is_unconfirmed) rejection, the operation may still execute.
+    pub async fn act(&self, key: &KeyFile, body: Body) -> Result<FinalReceipt, ChainError> {
+        self.execute(key, body, Stage::Final).await.map_err(|failed| failed.error)?.acknowledged.into_final()
+    }
+
+    /// Signs and sends `body` for the key's own account, and waits for proof that it is [`Stage::Ordered`] or
+    /// [`Stage::Final`].
+    ///
+    /// Each call executes at most once, and concurrent calls with the same key do not make each other fail.
+    /// `Ok` does not mean that the operation succeeded: check that the final receipt's `code` is 0.
+    ///
+    /// # Errors
+    ///
+    /// Fails like [`Self::sign`] and [`Self::send_until`]. If [`SendError::in_doubt`] is set, the operation
+    /// may still execute; do not repeat it before checking.
+    ///
+    /// # Examples
+    ///
+    /// Transfers 250 units of asset 0:
+    ///
+    /// ```no_run
+    /// use wmall_chain_api::{KeyFile, Stage};
+    /// use wmall_chain_runtime::assets::Act;
+    /// use wmall_client::Acknowledged;
+    /// use wmall_ledger::{AccountId, AssetId};
+    ///
+    /// # async fn example(chain: wmall_client::ChainClient, bob: AccountId)
+    /// #     -> Result<(), Box<dyn std::error::Error>> {
+    /// let key = KeyFile::load("alice.key".as_ref())?;
+    /// let transfer = Act::Transfer { asset: AssetId(0), outputs: vec![(bob, 250)] };
+    /// let executed = chain.execute(&key, transfer.body(), Stage::Final).await?;
+    /// if let Acknowledged::Final(proven) = executed.acknowledged {
+    ///     println!("transaction {}: result code {}", executed.id, proven.receipt.code);
+    /// }
+    /// # Ok(()) }
+    /// ```
+    pub async fn execute(&self, key: &KeyFile, body: Body, until: Stage) -> Result<Executed, SendError> {
+        self.execute_sponsored(key, None, body, until).await
+    }
+
+    /// Like [`Self::execute`]. A `sponsor` signs too, pays the fee, and lends its permit on a restricted chain.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::execute`].
+    pub async fn execute_sponsored(
+        &self,
+        key: &KeyFile,
+        sponsor: Option<&KeyFile>,
+        body: Body,
+        until: Stage,
+    ) -> Result<Executed, SendError> {
+        self.execute_proven(key, sponsor, &body.into(), until).await
+    }
+
+    /// Like [`Self::execute_sponsored`], for an action that needs a zero-knowledge proof.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::execute`].
+    pub async fn execute_proven(
+        &self,
+        key: &KeyFile,
+        sponsor: Option<&KeyFile>,
+        action: &Provable,
+        until: Stage,
+    ) -> Result<Executed, SendError> {
+        let deadline = Instant::now() + self.network.timeout;
+        loop {
+            // The last lane is reserved for the validators' system transactions.
+            let lane = random::bytes::<1>()[0] % (MAX_LANES as u8 - 1);
+            let prepared = self.prepare((key, sponsor), action, lane).await;
+            let attempt = prepared.map_err(|error| SendError { error, in_doubt: None })?;
+            let unsigned = &attempt.transaction.unsigned;
+            let (id, expiry) = (unsigned.id(), unsigned.valid_until_ms);
+            let Ok(_claim) = claim(&id) else { continue };
+            let sending = async {
+                match self.send_before(&attempt.transaction, until, deadline).await {
+                    // Keeps waiting for the proof that lets the operation be signed again.
+                    Err(Unsent::NonceUsed(_)) => {
+                        tokio::time::sleep_until(deadline.into()).await;
+                        Err(ChainError::Timeout { id: id.into(), after: self.network.timeout })
+                    }
+                    sent => sent.map_err(ChainError::from),
+                }
+            };
+            tokio::select! {
+                sent = sending => {
+                    return sent.map(|acknowledged| Executed { id: id.into(), acknowledged }).map_err(|error| {
+                        let is_open = matches!(error, ChainError::Timeout { .. }) || error.is_unconfirmed();
+                        SendError { error, in_doubt: is_open.then_some((id.into(), expiry)) }
+                    });
+                }
+                () = self.until_void(&attempt) => {}
+            }
+            if Instant::now() >= deadline {
+                let why = "the operation was not executed: other transactions of this account kept taking its \
+                     nonce until the timeout";
+                return Err(SendError { error: ChainError::Refused(why.into()), in_doubt: None });
+            }
+        }
+    }
+
+    /// Returns once it is proven that the attempt has not executed and never will.
+    async fn until_void(&self, attempt: &Prepared) {
+        let mut pause = FIRST_PAUSE;
+        for first in self.home(&attempt.transaction.unsigned.sender).. {
+            tokio::time::sleep(pause).await;
+            pause = MAX_PAUSE.min(pause * 3 / 2);
+            if let Ok(client) = self.connect(first).await
+                && self.is_void(&client, attempt).await.unwrap_or(false)
+            {
+                return;
+            }
+        }
+    }
+
+    async fn is_void(&self, client: &WsClient, attempt: &Prepared) -> Result<bool, ChainError> {
+        let unsigned = &attempt.transaction.unsigned;
+        let view = client.entry_proof(unsigned.sender.into(), None).await.map_err(failed)?;
+        let (account, state) = self.entry_of(client, &view, &account_key(&unsigned.sender)).await?;
+        let account: Option<Account> = account.map(|account| decode(&account)).transpose()?;
+        if account.and_then(|account| account.nonce(unsigned.lane)).unwrap_or(0) <= unsigned.nonce {
+            return Ok(state.time.0 > unsigned.valid_until_ms);
+        }
+        // The nonce is used. The blocks since the anchor show whether this attempt used it.
+        let mut first = 1;
+        if let Some(anchor) = &attempt.anchor {
+            let (light, _) = self.network.light_at(client, anchor.checkpoint.epoch.0).await?;
+            light.check(anchor, &wmall_rbft::Zip215)?;
+            // Retired validators could sign an anchor beyond the end of their epoch, and hide later blocks.
+            let end = self.network.epochs().end_of(anchor.checkpoint.epoch.0).unwrap_or(u64::MAX);
+            first = anchor.checkpoint.sequence.0.min(end).saturating_add(1);
+        }
+        is_absent(client, &unsigned.id(), first, &decode(&view.checkpoint.0)?).await
+    }
+}
+
+/// Returns whether no block from `first` up to the verified checkpoint `last` has a receipt for the
+/// transaction.
+async fn is_absent(
+    client: &WsClient,
+    id: &TransactionId,
+    first: u64,
+    last: &CertifiedCheckpoint,
+) -> Result<bool, ChainError> {
+    let (mut height, mut hash) = (last.checkpoint.sequence.0, last.checkpoint.block);
+    while height >= first {
+        let count = PAGE.min(height - first + 1);
+        let blocks = client.blocks(height + 1 - count, count as u32).await.map_err(failed)?;
+        if blocks.len() as u64 != count {
+            return Err(ChainError::NotProven(
+                "the validator returned fewer final blocks than requested".into(),
+            ));
+        }
+        for block in blocks.iter().rev() {
+            let header: Header = decode(&block.header.0)?;
+            let ids: Vec<Digest> = block.transactions.iter().map(|id| Digest(id.0)).collect();
+            if header.hash() != hash || !header.lists(&ids) {
+                return Err(ChainError::NotProven(format!("block {height} does not match the checkpoint")));
+            }
+            if ids.contains(&Digest(id.0)) {
+                return Ok(false);
+            }
+            (height, hash) = (height - 1, header.parent);
+        }
+    }
+    Ok(true)
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn transaction_id_has_one_claim_at_a_time() {
+        let id = TransactionId(random::bytes());
+        let first = claim(&id).unwrap();
+        assert!(claim(&id).is_err());
+        drop(first);
+        assert!(claim(&id).is_ok());
+    }
+}

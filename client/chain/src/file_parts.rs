@@ -1,0 +1,99 @@
+//! Splits a local file into the parts that `ingest` sends, and detects changes to the file.
+
+use std::fs::File;
+use std::io::{ErrorKind, Read};
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use wmall_chain_runtime::records::MAX_DATA;
+use wmall_client_light::ChainError;
+
+/// Payload bytes per part. The first 8 bytes of a record hold the part number and the part count.
+pub(crate) const PART: usize = MAX_DATA - 8;
+
+/// A local file, split into parts.
+pub(crate) struct FileParts {
+    file: File,
+    path: PathBuf,
+    modified: Option<SystemTime>,
+    /// The hash of each part as it was when the topic was computed.
+    hashes: Vec<blake3::Hash>,
+    pub(crate) topic: String,
+    pub(crate) bytes: u64,
+    pub(crate) count: u32,
+}
+
+fn unreadable(path: &Path, error: &std::io::Error) -> ChainError {
+    ChainError::Access { path: path.display().to_string(), why: error.to_string() }
+}
+
+impl FileParts {
+    pub(crate) fn open(path: &Path) -> Result<Self, ChainError> {
+        let failed = |error| unreadable(path, &error);
+        let file = File::open(path).map_err(failed)?;
+        let metadata = file.metadata().map_err(failed)?;
+        let too_long = |_| ChainError::Refused(format!("{} is too large", path.display()));
+        let count = u32::try_from(metadata.len().div_ceil(PART as u64).max(1)).map_err(too_long)?;
+        let (mut hasher, mut hashes, mut data) = (blake3::Hasher::new(), Vec::new(), Vec::new());
+        for _ in 0..count {
+            data.clear();
+            (&file).take(PART as u64).read_to_end(&mut data).map_err(failed)?;
+            hasher.update(&data);
+            hashes.push(blake3::hash(&data));
+        }
+        let (topic, bytes) = (hasher.finalize().to_hex().to_string(), hasher.count());
+        let this =
+            Self { file, path: path.into(), modified: metadata.modified().ok(), hashes, topic, bytes, count };
+        this.check_unchanged()?;
+        Ok(this)
+    }
+
+    /// Fails if the file's size or modification time differs from when it was opened.
+    pub(crate) fn check_unchanged(&self) -> Result<(), ChainError> {
+        let now = self.file.metadata().map_err(|error| unreadable(&self.path, &error))?;
+        let is_same = now.len() == self.bytes && now.modified().ok() == self.modified;
+        if is_same { Ok(()) } else { Err(ChainError::changed(&self.path)) }
+    }
+
+    /// Returns the record data of a part. Fails rather than return bytes that do not belong to the topic.
+    pub(crate) fn part(&self, number: u32) -> Result<Vec<u8>, ChainError> {
+        let at = u64::from(number) * PART as u64;
+        let mut data = [number.to_le_bytes(), self.count.to_le_bytes()].concat();
+        data.resize(8 + self.bytes.saturating_sub(at).min(PART as u64) as usize, 0);
+        match self.file.read_exact_at(&mut data[8..], at) {
+            Ok(()) if self.hashes.get(number as usize) == Some(&blake3::hash(&data[8..])) => Ok(data),
+            Err(error) if error.kind() != ErrorKind::UnexpectedEof => Err(unreadable(&self.path, &error)),
+            _ => Err(ChainError::changed(&self.path)),
+        }
+    }
+
+    /// Returns the part number if `data` is one of this file's parts.
+    pub(crate) fn number_of(&self, data: &[u8]) -> Result<Option<u32>, ChainError> {
+        let number = data.first_chunk().map(|bytes| u32::from_le_bytes(*bytes)).filter(|n| *n < self.count);
+        Ok(match number {
+            Some(number) if self.part(number)? == data => Some(number),
+            _ => None,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn overwritten_truncated_or_extended_file_is_detected() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, vec![1; PART + 10]).unwrap();
+        let parts = FileParts::open(file.path()).unwrap();
+        assert_eq!(parts.topic, blake3::hash(&vec![1; PART + 10]).to_hex().as_str());
+        assert_eq!((parts.count, parts.part(1).unwrap().len()), (2, 18));
+        file.as_file().write_all_at(&[2], 5).unwrap();
+        assert!(parts.part(0).unwrap_err().is_changed());
+        file.as_file().set_len(PART as u64 + 11).unwrap();
+        assert!(parts.part(1).is_ok() && parts.check_unchanged().unwrap_err().is_changed());
+        file.as_file().set_len(PART as u64).unwrap();
+        assert!(parts.part(1).unwrap_err().is_changed());
+    }
+}

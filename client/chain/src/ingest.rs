@@ -1,0 +1,235 @@
+//! Stores a file in the chain's blocks, as records of at most 64 KiB under a topic that is the file's hash.
+//!
+//! Each part carries its number and the total count, so an interrupted run resumes with the missing parts. A
+//! record that another sender has written under the same topic counts only if its content matches.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use jsonrpsee_ws_client::WsClient;
+use schemars::JsonSchema;
+use wmall_chain_api::{Bytes, ChainApiClient, Hex, HistoryView, KeyFile, PlaceView, Stage, Subject};
+use wmall_chain_runtime::records::Record;
+use wmall_client_light::{ChainError, failed};
+use wmall_client_store::Progress;
+use wmall_ledger::{Transaction, Unsigned, decode, encode, read_batch};
+
+use crate::ChainClient;
+use crate::file_parts::{FileParts, PART};
+use crate::signing::{VALID_MS, chain_time};
+
+/// Number of nonce lanes used to send parts, and number of parts in flight per lane.
+const LANES: u8 = 8;
+const PARTS_PER_LANE: usize = 32;
+/// Number of history entries per request.
+const PAGE: u32 = 32;
+/// How long to wait for a round of parts before resending the missing ones.
+const ROUND: Duration = Duration::from_secs(30);
+/// Delay between polls of a transaction index that is lagging.
+const PAUSE: Duration = Duration::from_millis(50);
+
+/// A file stored in the chain's blocks.
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, JsonSchema)]
+pub struct IngestedFile {
+    /// BLAKE3 hash of the file, which is the topic of its records.
+    pub topic: String,
+    /// Size of the file in bytes.
+    pub bytes: u64,
+    /// Number of parts.
+    pub parts: u32,
+    /// Number of parts that this call sent. The others were already in the chain.
+    pub sent: u32,
+    /// Heights of the first and last block that contain a part.
+    pub blocks: Option<(u64, u64)>,
+}
+
+impl FileParts {
+    /// Adds to `found` the block height of each final part at or after `from`. Returns the position to resume
+    /// from.
+    async fn find(
+        &self,
+        client: &WsClient,
+        mut from: PlaceView,
+        found: &mut BTreeMap<u32, u64>,
+    ) -> Result<PlaceView, ChainError> {
+        loop {
+            let page = indexed_page(client, &self.topic, from, PAGE).await?;
+            for entry in page.entries.iter().filter(|entry| entry.code == 0) {
+                let transaction: Transaction = decode(&entry.transaction.0)?;
+                let record = Record::of(&transaction.unsigned.body);
+                if let Some(number) = record.map(|record| self.number_of(&record.data)).transpose()?.flatten()
+                {
+                    found.entry(number).or_insert(entry.place.height);
+                }
+            }
+            from = page.next;
+            if page.entries.len() < PAGE as usize {
+                return Ok(from);
+            }
+        }
+    }
+}
+
+/// Returns up to `limit` records of a topic, starting at `from`, or at the start of the validator's index if
+/// that is later.
+async fn indexed_page(
+    client: &WsClient,
+    topic: &str,
+    mut from: PlaceView,
+    limit: u32,
+) -> Result<HistoryView, ChainError> {
+    let mut lead = 0u64;
+    loop {
+        let error = match client.history(Subject::Topic(topic.into()), from, limit).await {
+            Ok(page) => return Ok(page),
+            Err(error) => failed(error),
+        };
+        let first = client.status().await.map_err(failed)?.first_indexed;
+        let first = first.filter(|first| *first > from.height.max(1)).ok_or(error)?;
+        from = PlaceView { height: first.saturating_add(lead), index: 0 };
+        // A full index prunes one block for each new block, so each retry starts further ahead.
+        lead = lead.saturating_mul(2).max(1);
+    }
+}
+
+/// Waits until the transactions are final and appear in the validator's index, which may lag by a few blocks.
+async fn await_indexed(client: &WsClient, topic: &str, ids: Vec<Hex>) -> Result<(), ChainError> {
+    for id in ids {
+        let view = client.wait(id, Stage::Final, ROUND.as_millis() as u64).await.map_err(failed)?;
+        let block = PlaceView { height: view.height.unwrap_or(0), index: 0 };
+        while indexed_page(client, topic, block, 1).await?.next <= block {
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+    Ok(())
+}
+
+impl ChainClient {
+    /// Stores a file in the chain's blocks, and returns once all its parts are final. Skips parts that a
+    /// validator's transaction index already lists. `progress` receives the approximate number of final
+    /// bytes.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::Access`] if the file is unreadable or [changes](ChainError::is_changed).
+    /// [`ChainError::Refused`] if no validator has an index, the fee cannot be paid, or no part becomes final
+    /// within the timeout (at least 30 seconds).
+    pub async fn ingest(
+        &self,
+        key: &KeyFile,
+        path: &Path,
+        progress: &Progress,
+    ) -> Result<IngestedFile, ChainError> {
+        let parts = FileParts::open(path)?;
+        let (mut found, mut from, mut sent) = (BTreeMap::new(), PlaceView::default(), 0);
+        let mut refused = String::new();
+        let mut moved = Instant::now();
+        loop {
+            let before = found.len();
+            from = parts.find(&self.indexed(from).await?, from, &mut found).await?;
+            parts.check_unchanged()?;
+            progress(found.len() as u64 * PART as u64);
+            let missing: Vec<u32> = (0..parts.count).filter(|number| !found.contains_key(number)).collect();
+            if missing.is_empty() {
+                let (first, last) = (found.values().min().copied(), found.values().max().copied());
+                let FileParts { topic, bytes, count, .. } = parts;
+                return Ok(IngestedFile { topic, bytes, parts: count, sent, blocks: first.zip(last) });
+            }
+            if found.len() > before {
+                moved = Instant::now();
+            } else if moved.elapsed() > self.network.timeout.max(ROUND) {
+                let why = format!(
+                    "{} of {} parts did not become final in time{refused}",
+                    missing.len(),
+                    parts.count
+                );
+                return Err(ChainError::Refused(why));
+            }
+            let (taken, why) = self.send_parts(key, (&parts, from), &missing).await?;
+            sent += taken;
+            refused = why.map_or(String::new(), |why| format!("; last rejection: {why}"));
+        }
+    }
+
+    /// Checks that the chain's blocks contain every part of a local file. Each block is proven.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::NotFound`] if a part is missing from the indexed blocks, [`ChainError::Access`] if the
+    /// file is unreadable or changes, [`ChainError::Refused`] if no validator has an index.
+    pub async fn check_ingested(&self, path: &Path) -> Result<IngestedFile, ChainError> {
+        let parts = FileParts::open(path)?;
+        let mut known = BTreeMap::new();
+        // Use the same validator to find and to prove the blocks: at another one they may not be final yet.
+        let client = self.indexed(PlaceView::default()).await?;
+        parts.find(&client, PlaceView::default(), &mut known).await?;
+        let heights: BTreeSet<u64> = known.values().copied().collect();
+        let (mut proven, mut followed) = (BTreeSet::new(), None);
+        for height in &heights {
+            let found = self.network.proven_block(&client, *height, &mut followed).await?;
+            for batch in &found.block.batches {
+                for transaction in read_batch(&batch.payload)? {
+                    let record = Record::of(&transaction.unsigned.body).filter(|r| r.topic == parts.topic);
+                    if let Some(record) = record {
+                        proven.extend(parts.number_of(&record.data)?);
+                    }
+                }
+            }
+        }
+        if proven.len() < parts.count as usize {
+            let why = format!(
+                "the indexed blocks contain only {} of the file's {} parts",
+                proven.len(),
+                parts.count
+            );
+            return Err(ChainError::NotFound(why));
+        }
+        let blocks = heights.first().copied().zip(heights.last().copied());
+        Ok(IngestedFile { topic: parts.topic, bytes: parts.bytes, parts: parts.count, sent: 0, blocks })
+    }
+
+    /// Submits one round of missing parts to a validator whose index covers `from`, and waits until it has
+    /// indexed them. Returns the number of accepted parts and a rejection reason, if any.
+    async fn send_parts(
+        &self,
+        key: &KeyFile,
+        (parts, from): (&FileParts, PlaceView),
+        missing: &[u32],
+    ) -> Result<(u32, Option<String>), ChainError> {
+        let body = |number: u32| {
+            let data = parts.part(number)?;
+            Ok::<_, ChainError>(Record { topic: parts.topic.clone(), data }.body())
+        };
+        // No part costs more than the first.
+        let fee = self.sign(key, body(missing[0])?).await?.unsigned.max_fee;
+        let client = self.indexed(from).await?;
+        let nonces = client.account(key.account().into(), None).await.map_err(failed)?.nonces;
+        let until = chain_time(&client).await? + VALID_MS;
+        let (mut taken, mut last, mut refused) = (0, Vec::new(), None);
+        for (lane, numbers) in (0..LANES).zip(missing.chunks(PARTS_PER_LANE)) {
+            let mut transactions = Vec::new();
+            for (ahead, number) in (0..).zip(numbers) {
+                let nonce = nonces.get(usize::from(lane)).copied().unwrap_or(0) + ahead;
+                let unsigned =
+                    Unsigned::new(&self.network.genesis.id(), key.account(), nonce, until, body(*number)?);
+                transactions.push(key.sign(Unsigned { lane, max_fee: fee, ..unsigned }));
+            }
+            let ids: Vec<Hex> = transactions.iter().map(|t| t.unsigned.id().into()).collect();
+            let bytes = transactions.iter().map(|transaction| Bytes(encode(transaction))).collect();
+            let answers = client.submit(bytes).await.map_err(failed)?;
+            let accepted = answers.iter().take_while(|answer| answer.refused.is_none()).count();
+            taken += accepted as u32;
+            refused = answers.into_iter().find_map(|answer| answer.refused).or(refused);
+            last.extend(accepted.checked_sub(1).and_then(|at| ids.get(at)).copied());
+        }
+        if last.is_empty() {
+            // The mempool is full, or still holds the parts of an earlier round.
+            tokio::time::sleep(Duration::from_millis(500)).await;
+        }
+        // A timeout is harmless: the next round searches again and resends whatever is missing.
+        let _ = tokio::time::timeout(ROUND, await_indexed(&client, &parts.topic, last)).await;
+        Ok((taken, refused))
+    }
+}

@@ -1,0 +1,238 @@
+//! Proof files: figures of the ledger with all that is needed to verify them offline, given only the genesis.
+
+use bincode::{Decode, Encode};
+use jsonrpsee_ws_client::WsClient;
+use schemars::JsonSchema;
+use serde::Serialize;
+use serde_json::{Value, json};
+use wmall_chain_api::{ChainApiClient, DecodedView, Hex};
+use wmall_chain_runtime::equity::{GRANTS, Grant, INCOME_TOTALS, Income};
+use wmall_chain_runtime::exchange::{RATES, Rate};
+use wmall_chain_runtime::gov::{ELECTION, Election, PROPOSALS, Proposal};
+use wmall_chain_runtime::members::{MEMBERS, Member};
+use wmall_chain_runtime::points::{PROGRAMS, Program};
+use wmall_chain_runtime::private::{PrivateRecord, RECORDS, record_position};
+use wmall_chain_runtime::reserve::{BASKET, GATEWAYS, Gateway, Listing};
+use wmall_chain_runtime::settlement::{DEPOSITS, Deposit, STATEMENTS, Statement, statement_position};
+use wmall_client_light::{ChainError, failed};
+use wmall_ledger::{
+    ASSET_TERMS, AccountId, Asset, AssetId, AssetTerms, CertifiedCheckpoint, FinalReceipt, Genesis, Header,
+    Holding, Key, KeyProof, LightClient, Position, Transaction, TransactionId, asset_key, decode, encode,
+    holding_key,
+};
+use wmall_rbft::{Digest, Zip215};
+
+use crate::ChainClient;
+
+const MAGIC: &[u8] = b"wmall proof 1\n";
+
+/// Something that a proof file can prove. New variants go at the end.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "the variants' descriptions cover their fields")]
+pub enum Claim {
+    /// The header of a final block.
+    Block { height: u64 },
+    /// A final transaction, or a scheduled action, with its receipt.
+    Transaction { id: TransactionId },
+    /// An account's balance of one asset.
+    Balance { account: AccountId, asset: AssetId },
+    /// An asset's name, decimals, issuer and supply.
+    Asset { asset: AssetId },
+    /// An asset's symbol and cap.
+    Terms { asset: AssetId },
+    /// A member of the consortium, with its number.
+    Member { account: AccountId },
+    /// A merchant's points.
+    Points { merchant: AccountId },
+    /// A merchant's rate.
+    Rate { merchant: AccountId },
+    /// The deposit of the member with this number.
+    Deposit { member: u32 },
+    /// A closed statement of the member with this number.
+    Statement { member: u32, period: u32 },
+    /// The money that the gateway with this member number has attested.
+    Gateway { member: u32 },
+    /// An asset's listing in the basket.
+    Listing { asset: AssetId },
+    /// The allocations of WMALL that have one beneficiary, with what has been released.
+    Grants,
+    /// The totals of the network's income.
+    Income,
+    /// The open or last election, with its votes.
+    Election,
+    /// A proposal, with its votes.
+    Proposal { id: u64 },
+    /// The commitment `id` to a private record, in the `collection` with this number.
+    PrivateRecord {
+        collection: u32,
+        #[serde(with = "wmall_ledger::json::Hexadecimal")]
+        id: [u8; 32],
+    },
+}
+
+/// Decodes a state value to JSON.
+type Show = fn(&[u8]) -> Result<Value, ChainError>;
+
+fn show<T: Decode<()> + Serialize>(value: &[u8]) -> Result<Value, ChainError> {
+    Ok(json!(decode::<T>(value)?))
+}
+
+fn show_balance(value: &[u8]) -> Result<Value, ChainError> {
+    Ok(json!({ "units": decode::<Holding>(value)?.balance.to_string() }))
+}
+
+impl Claim {
+    /// Returns the state key of a claim about the state, and the function that decodes its value.
+    fn entry(self) -> Option<(Key, Show)> {
+        Some(match self {
+            Self::Block { .. } | Self::Transaction { .. } => return None,
+            Self::Balance { account, asset } => (holding_key(&account, asset), show_balance),
+            Self::Asset { asset } => (asset_key(asset), show::<Asset>),
+            Self::Terms { asset } => (ASSET_TERMS.key(&asset), show::<AssetTerms>),
+            Self::Member { account } => (MEMBERS.key(&account), show::<Member>),
+            Self::Points { merchant } => (PROGRAMS.key(&merchant), show::<Program>),
+            Self::Rate { merchant } => (RATES.key(&merchant), show::<Rate>),
+            Self::Deposit { member } => (DEPOSITS.key(&Position(member.into())), show::<Deposit>),
+            Self::Statement { member, period } => {
+                (STATEMENTS.key(&statement_position(member, period)), show::<Statement>)
+            }
+            Self::Gateway { member } => (GATEWAYS.key(&Position(member.into())), show::<Gateway>),
+            Self::Listing { asset } => (BASKET.key(&Position(asset.0.into())), show::<Listing>),
+            Self::PrivateRecord { collection, id } => {
+                (RECORDS.key(&record_position(collection, &id)), show::<PrivateRecord>)
+            }
+            Self::Grants => (GRANTS.key(&()), show::<Vec<Grant>>),
+            Self::Income => (INCOME_TOTALS.key(&()), show::<Income>),
+            Self::Election => (ELECTION.key(&()), show::<Election>),
+            Self::Proposal { id } => (PROPOSALS.key(&Position(id.into())), show::<Proposal>),
+        })
+    }
+}
+
+#[derive(Debug, Clone, Encode, Decode)]
+enum Evidence {
+    Block(Header, Vec<Digest>, CertifiedCheckpoint),
+    Receipt(Box<FinalReceipt>, Option<Transaction>),
+    State(Claim, KeyProof, CertifiedCheckpoint),
+}
+
+/// A claim that a proof file has proven.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
+#[non_exhaustive]
+pub struct Proven {
+    /// What is proven.
+    pub claim: Claim,
+    /// The block that has it, or after which the state had this value. A later state may differ.
+    pub height: u64,
+    /// Time of that block, in milliseconds since the Unix epoch.
+    pub time_ms: u64,
+    /// The value, with amounts in base units. Null if the entry is proven to be absent.
+    pub value: Value,
+}
+
+impl Evidence {
+    fn checkpoint(&self) -> &CertifiedCheckpoint {
+        match self {
+            Self::Block(.., checkpoint) | Self::State(.., checkpoint) => checkpoint,
+            Self::Receipt(proof, _) => &proof.checkpoint,
+        }
+    }
+
+    fn verify(&self, light: &LightClient) -> Result<Proven, ChainError> {
+        let invalid = |why: &str| ChainError::NotProven(why.into());
+        let (claim, (height, time), value) = match self {
+            Self::Block(header, path, checkpoint) => {
+                light.check_block((header.sequence, &header.hash()), path, checkpoint, &Zip215)?;
+                let (hash, parent) = (Hex::from(header.hash()), Hex::from(header.parent));
+                let value = json!({ "hash": hash, "parent": parent, "transactions": header.count });
+                (Claim::Block { height: header.sequence.0 }, (header.sequence, header.time), value)
+            }
+            Self::Receipt(proof, transaction) => {
+                light.check_receipt(proof, &Zip215)?;
+                let FinalReceipt { receipt, header, .. } = &**proof;
+                if transaction.as_ref().is_some_and(|transaction| transaction.unsigned.id() != receipt.id) {
+                    return Err(invalid("the transaction is not that of the receipt"));
+                }
+                // The id does not cover the signatures, so they are not proven.
+                let signed = transaction.clone().map(|found| Transaction { signatures: Vec::new(), ..found });
+                let value = json!(DecodedView::new(signed.as_ref(), receipt));
+                (Claim::Transaction { id: receipt.id }, (header.sequence, header.time), value)
+            }
+            Self::State(claim, proof, certified) => {
+                light.check(certified, &Zip215)?;
+                let (key, show) = claim.entry().ok_or_else(|| invalid("the claim is not about the state"))?;
+                let checkpoint = &certified.checkpoint;
+                let value = proof.verify(&checkpoint.state, &key).map_err(|why| invalid(&why.to_string()))?;
+                (*claim, (checkpoint.sequence, checkpoint.time), value.map_or(Ok(Value::Null), show)?)
+            }
+        };
+        Ok(Proven { claim, height: height.0, time_ms: time.0, value })
+    }
+}
+
+/// Verifies a file that [`ChainClient::proof_file`] wrote, and returns what it proves.
+///
+/// # Errors
+///
+/// [`ChainError::NotProven`] if the file is malformed, or if any claim does not hold for this genesis.
+pub fn verify_proof_file(file: &[u8], genesis: &Genesis) -> Result<Vec<Proven>, ChainError> {
+    let body =
+        file.strip_prefix(MAGIC).ok_or_else(|| ChainError::NotProven("this is not a proof file".into()))?;
+    let (ends, mut all): (Vec<CertifiedCheckpoint>, Vec<Evidence>) = decode(body)?;
+    if all.is_empty() {
+        return Err(ChainError::NotProven("the file has no claims".into()));
+    }
+    all.sort_by_key(|evidence| evidence.checkpoint().checkpoint.epoch);
+    let (mut light, mut ends) = (LightClient::new(genesis)?, ends.iter().peekable());
+    let verify = |evidence: &Evidence| {
+        while let Some(end) =
+            ends.next_if(|end| end.checkpoint.epoch < evidence.checkpoint().checkpoint.epoch)
+        {
+            light.follow(end, &Zip215)?;
+        }
+        evidence.verify(&light)
+    };
+    all.iter().map(verify).collect()
+}
+
+async fn evidence(client: &WsClient, claim: Claim) -> Result<Evidence, ChainError> {
+    if let Claim::Block { height } = claim {
+        let found: wmall_archive::FinalBlock = decode(&client.block_proof(height).await.map_err(failed)?.0)?;
+        return Ok(Evidence::Block(found.block.header, found.path, found.checkpoint));
+    }
+    if let Claim::Transaction { id } = claim {
+        let view = client.transaction(id.into()).await.map_err(failed)?;
+        let proof =
+            view.proof.ok_or_else(|| ChainError::NotFound(format!("transaction {id} is not final yet")))?;
+        return Ok(Evidence::Receipt(
+            decode(&proof.0)?,
+            view.transaction.map(|bytes| decode(&bytes.0)).transpose()?,
+        ));
+    }
+    let view =
+        client.state_proof(Hex(claim.entry().map_or([0; 32], |(key, _)| key))).await.map_err(failed)?;
+    Ok(Evidence::State(claim, decode(&view.proof.0)?, decode(&view.checkpoint.0)?))
+}
+
+impl ChainClient {
+    /// Returns a verified proof file for these claims. Claims about the state are proven at a recent checkpoint.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::NotFound`] if a block or transaction is not final.
+    pub async fn proof_file(&self, claims: &[Claim]) -> Result<Vec<u8>, ChainError> {
+        let request = |client: WsClient| async move {
+            let mut all = Vec::new();
+            for claim in claims {
+                all.push(evidence(&client, *claim).await?);
+            }
+            let epoch = all.iter().map(|evidence| evidence.checkpoint().checkpoint.epoch.0).max();
+            let (_, ends) = self.network.light_at(&client, epoch.unwrap_or(0)).await?;
+            let file = [MAGIC, &encode(&(ends, all))].concat();
+            verify_proof_file(&file, &self.network.genesis).map(|_| file)
+        };
+        self.network.inquire(self.any().await?, request).await
+    }
+}

@@ -1,0 +1,259 @@
+//! Sends a transaction to the account's home validator. Fails over to the next validator if that one is
+//! unresponsive, has a full mempool, or does not get the transaction into a block.
+
+use std::time::{Duration, Instant};
+
+use jsonrpsee::core::client::Error as CallError;
+use jsonrpsee_ws_client::WsClient;
+use tokio::time::timeout;
+use wmall_chain_api::{Bytes, ChainApiClient, Hex, RefusalCode, Stage, StatusView};
+use wmall_client_light::{ChainError, QUICK_CALL_TIMEOUT, failed};
+use wmall_ledger::{AccountId, FinalReceipt, OrderedTransaction, Transaction, TransactionId, decode, encode};
+use wmall_proto::Address;
+use wmall_rbft::Zip215;
+
+use crate::ChainClient;
+
+/// Initial time to wait for one validator before also sending the transaction to the next.
+const FAILOVER_DELAY: Duration = Duration::from_secs(15);
+/// Delay between attempts.
+const PAUSE: Duration = Duration::from_millis(200);
+
+/// The stage that a transaction is proven to have reached.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Acknowledged {
+    /// The transaction is in the committed block at this height. Its result is not known yet.
+    Ordered(u64),
+    /// The transaction's receipt is covered by a checkpoint that a quorum has signed.
+    Final(Box<FinalReceipt>),
+}
+
+impl Acknowledged {
+    pub(crate) fn into_final(self) -> Result<FinalReceipt, ChainError> {
+        match self {
+            Self::Final(receipt) => Ok(*receipt),
+            Self::Ordered(_) => Err(ChainError::NotProven("the transaction is not final".into())),
+        }
+    }
+}
+
+/// Why sending ended without an acknowledgement.
+pub(crate) enum Unsent {
+    /// Validators report that another transaction has used the nonce.
+    NonceUsed(ChainError),
+    Other(ChainError),
+}
+
+impl From<Unsent> for ChainError {
+    fn from(unsent: Unsent) -> Self {
+        let (Unsent::NonceUsed(error) | Unsent::Other(error)) = unsent;
+        error
+    }
+}
+
+/// Why an attempt at one validator did not reach the requested stage.
+enum Failed {
+    /// The validator rejected the transaction permanently.
+    Refused(String, Option<RefusalCode>),
+    /// The validator cannot accept the transaction now.
+    Busy(ChainError),
+    /// The validator accepted the transaction, or may have, but has not proven the requested stage.
+    Taken,
+}
+
+/// Submits a transaction to one validator.
+async fn submit(client: &WsClient, transaction: &Bytes) -> Result<(), Failed> {
+    let answers = match timeout(QUICK_CALL_TIMEOUT, client.submit(vec![transaction.clone()])).await {
+        Ok(Ok(answers)) => answers,
+        Ok(Err(refusal @ CallError::Call(_))) => return Err(Failed::Busy(failed(refusal))),
+        // Perhaps only the response was lost. A user who is told that it failed would sign again and pay
+        // twice.
+        Ok(Err(_)) | Err(_) => return Err(Failed::Taken),
+    };
+    let Some(answer) = answers.into_iter().next() else { return Err(Failed::Taken) };
+    match (answer.refused, answer.retry_after_ms) {
+        (None, _) => Ok(()),
+        (Some(why), None) => Err(Failed::Refused(why, answer.code)),
+        (Some(why), Some(_)) => Err(Failed::Busy(ChainError::Refused(why))),
+    }
+}
+
+impl ChainClient {
+    /// Returns the index of an account's home validator, which receives its transactions first.
+    pub(crate) fn home(&self, account: &AccountId) -> usize {
+        usize::from(account.0[0]) % self.network.validators.len().max(1)
+    }
+
+    /// Sends a signed transaction, waits until it is final, and returns the proven receipt. The transaction
+    /// succeeded only if the receipt's `code` is 0.
+    ///
+    /// # Errors
+    ///
+    /// Fails like [`Self::send_until`].
+    pub async fn send(&self, transaction: &Transaction) -> Result<FinalReceipt, ChainError> {
+        self.send_until(transaction, Stage::Final).await?.into_final()
+    }
+
+    /// Sends a signed transaction, and waits for proof that it is [`Stage::Ordered`] or [`Stage::Final`].
+    ///
+    /// If a validator fails or does not get the transaction into a block, the next validator receives it too.
+    /// It executes at most once, however many validators receive it.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::Refused`] if the transaction is invalid, or if F + 1 validators rejected it and none
+    /// accepted it. After [`ChainError::Timeout`] or an [unconfirmed](ChainError::is_unconfirmed) rejection,
+    /// it can still execute until its `valid_until_ms`.
+    pub async fn send_until(
+        &self,
+        transaction: &Transaction,
+        until: Stage,
+    ) -> Result<Acknowledged, ChainError> {
+        Ok(self.send_before(transaction, until, Instant::now() + self.network.timeout).await?)
+    }
+
+    pub(crate) async fn send_before(
+        &self,
+        transaction: &Transaction,
+        until: Stage,
+        deadline: Instant,
+    ) -> Result<Acknowledged, Unsent> {
+        let (id, bytes) = (transaction.unsigned.id(), Bytes(encode(transaction)));
+        if let Err(why) = Transaction::check(&bytes.0, &self.network.genesis.id(), &Zip215) {
+            return Err(Unsent::Other(ChainError::Refused(why.to_string())));
+        }
+        let (home, count) = (self.home(&transaction.unsigned.sender), self.network.validators.len());
+        let mut last = ChainError::Unreachable("the configuration lists no validators".into());
+        // Validators that rejected the transaction permanently, and those that declined it for any reason.
+        let (mut rejecting, mut declining, mut rejection) =
+            (self.network.witnesses(), self.network.witnesses(), None);
+        let (mut is_any_busy, mut busy, mut waits) = (false, None, 0);
+        for (tries, validator) in self.network.validators.iter().cycle().skip(home).enumerate() {
+            let left = deadline.saturating_duration_since(Instant::now());
+            let is_round_over = tries > 0 && tries % count == 0;
+            // Once any validator has accepted the transaction, it may become final even if the others have
+            // never seen it.
+            let taken = waits > 0;
+            if left.is_zero() && (taken || tries == 0) {
+                return Err(Unsent::Other(ChainError::Timeout {
+                    id: id.into(),
+                    after: self.network.timeout,
+                }));
+            }
+            if left.is_zero() || !taken && (rejecting.suffice() || is_round_over && !is_any_busy) {
+                break;
+            }
+            is_any_busy &= !is_round_over;
+            // Back off after each wait: resending does not help a busy chain.
+            let patience = left.min(FAILOVER_DELAY * (1 << waits.min(4)));
+            let (client, status) = match self.dial_for_sending(validator, tries, patience).await {
+                Ok(dialed) => dialed,
+                Err(why) => {
+                    is_any_busy |= matches!(why, ChainError::Refused(_));
+                    last = why;
+                    tokio::time::sleep(if taken { PAUSE } else { Duration::ZERO }).await;
+                    continue;
+                }
+            };
+            match self.send_by(&client, &bytes, &id, (until, patience)).await {
+                Ok(acknowledged) => return Ok(acknowledged),
+                Err(Failed::Taken) => waits += 1,
+                Err(Failed::Refused(why, code)) => {
+                    rejecting.add(validator, &status);
+                    declining.add(validator, &status);
+                    // A used nonce explains any other rejection, and lets the caller sign again.
+                    if !matches!(rejection, Some((_, Some(RefusalCode::NonceUsed)))) {
+                        rejection = Some((why, code));
+                    }
+                }
+                Err(Failed::Busy(why)) => {
+                    declining.add(validator, &status);
+                    (is_any_busy, busy) = (true, Some(why));
+                }
+            }
+            if !rejecting.suffice() || waits > 0 {
+                tokio::time::sleep(PAUSE).await;
+            }
+        }
+        Err(match rejection {
+            Some((why, Some(RefusalCode::NonceUsed))) => {
+                Unsent::NonceUsed(rejecting.confirm(ChainError::Refused(why)))
+            }
+            Some((why, _)) => Unsent::Other(rejecting.confirm(ChainError::Refused(why))),
+            None => Unsent::Other(busy.map_or(last, |why| declining.confirm(why))),
+        })
+    }
+
+    async fn dial_for_sending(
+        &self,
+        validator: &Address,
+        tries: usize,
+        patience: Duration,
+    ) -> Result<(WsClient, StatusView), ChainError> {
+        let count = self.network.validators.len();
+        // Give the last validator of a round more time, because all of them may be slow.
+        let limit = if (tries + 1).is_multiple_of(count) { patience } else { QUICK_CALL_TIMEOUT };
+        let (client, status) = self.network.dial_witness(validator, limit).await?;
+        // The first round skips lagging validators, which would check against stale state. It also skips followers
+        // while other nodes remain, since a node that has just lost its seat can no longer relay.
+        if tries < count && status.is_behind() || tries + 1 < count && status.seat.is_none() {
+            return Err(ChainError::Refused(format!("{validator} is lagging behind the other validators")));
+        }
+        Ok((client, status))
+    }
+
+    /// Submits a transaction to one validator and waits for its proof.
+    async fn send_by(
+        &self,
+        client: &WsClient,
+        transaction: &Bytes,
+        id: &TransactionId,
+        (until, patience): (Stage, Duration),
+    ) -> Result<Acknowledged, Failed> {
+        submit(client, transaction).await?;
+        // From here on the transaction may execute, even if the validator stalls or returns an invalid proof.
+        let proven =
+            timeout(patience + QUICK_CALL_TIMEOUT, self.await_proof(client, id, (until, patience))).await;
+        proven.ok().and_then(Result::ok).ok_or(Failed::Taken)
+    }
+
+    /// Waits until an accepted transaction reaches the stage `until`, and verifies the proof.
+    async fn await_proof(
+        &self,
+        client: &WsClient,
+        id: &TransactionId,
+        (until, patience): (Stage, Duration),
+    ) -> Result<Acknowledged, ChainError> {
+        let (named, patience) = (Hex::from(*id), patience.as_millis() as u64);
+        if until < Stage::Final {
+            client.wait(named, until, patience).await.map_err(failed)?;
+            // There is no order proof once the transaction is final. Fall through to the receipt in that
+            // case.
+            if let Ok(proof) = client.order_proof(named).await {
+                return self.check_ordered(client, id, &proof).await.map(Acknowledged::Ordered);
+            }
+        }
+        let proof = client.wait(named, Stage::Final, patience).await.map_err(failed)?.proof;
+        let proof = proof.ok_or_else(|| {
+            ChainError::NotProven("the final transaction was returned without a proof".into())
+        })?;
+        Ok(Acknowledged::Final(Box::new(self.check(client, named, &proof).await?)))
+    }
+
+    /// Verifies the proof that a transaction is ordered, and returns the height of its block.
+    pub(crate) async fn check_ordered(
+        &self,
+        client: &WsClient,
+        id: &TransactionId,
+        proof: &Bytes,
+    ) -> Result<u64, ChainError> {
+        let found: OrderedTransaction = decode(&proof.0)?;
+        let epoch = found.block.proposal.epoch.0;
+        if epoch < self.network.epochs().current() {
+            return Err(ChainError::NotProven(format!("epoch {epoch} is known to have ended")));
+        }
+        let (light, _) = self.network.light_at(client, epoch).await?;
+        light.check_ordered(id, &found, &Zip215)?;
+        Ok(found.block.proposal.sequence.0)
+    }
+}

@@ -1,0 +1,252 @@
+//! Builds and signs transactions so that two calls never produce the same one.
+//!
+//! A transaction's id covers its sender, lane, nonce, expiry time, fee limit and body. Two equal payments would
+//! share an id if all of these matched, and only one would be paid. Each call therefore gets its own expiry time:
+//! its remainder modulo [`SLOTS`] comes from a counter with a random start, not from the clock.
+
+use std::sync::atomic::{AtomicU16, Ordering};
+use std::sync::{Arc, LazyLock};
+
+use jsonrpsee_ws_client::WsClient;
+use wmall_base::{clock, random};
+use wmall_chain_api::{Bytes, ChainApiClient, KeyFile};
+use wmall_client_light::{ChainError, failed};
+use wmall_ledger::{
+    Account, AccountId, Body, CertifiedCheckpoint, MAX_VALID_MS, Signed, Transaction, Unsigned, council,
+    decode, encode,
+};
+use wmall_proofs::{Binding, ProofError};
+use wmall_rbft::PublicKey;
+
+use crate::ChainClient;
+
+/// Minimum validity period of a transaction, in milliseconds.
+pub(crate) const VALID_MS: u64 = 120_000;
+const SLOTS: u64 = 1 << 16;
+
+/// Returns the first time at or after `earliest` whose remainder modulo [`SLOTS`] is this process's next
+/// counter value.
+fn unique_time(earliest: u64) -> u64 {
+    static NEXT: LazyLock<AtomicU16> = LazyLock::new(|| AtomicU16::new(u16::from_le_bytes(random::bytes())));
+    let slot = u64::from(NEXT.fetch_add(1, Ordering::Relaxed));
+    earliest + (slot + SLOTS - earliest % SLOTS) % SLOTS
+}
+
+/// Estimates the time of the next block. Block time never goes back, so it can be ahead of a corrected clock.
+pub(crate) async fn chain_time(client: &WsClient) -> Result<u64, ChainError> {
+    let (block_time, now) = (client.status().await.map_err(failed)?.block_time_ms, clock::now_ms());
+    Ok(block_time.clamp(now, now + MAX_VALID_MS))
+}
+
+type Prover = dyn Fn(&Binding) -> Result<Vec<u8>, ProofError> + Send + Sync;
+
+/// An action whose proof is made last, because it covers the whole transaction.
+#[derive(Clone)]
+pub struct Provable {
+    /// The action. Its proof is a placeholder of the right length.
+    pub body: Body,
+    /// An account that must sign besides the sender, such as an auditor.
+    pub cosigner: Option<AccountId>,
+    pub(crate) prover: Option<Arc<Prover>>,
+}
+
+impl From<Body> for Provable {
+    fn from(body: Body) -> Self {
+        Self { body, cosigner: None, prover: None }
+    }
+}
+
+impl Provable {
+    fn prove(&self, unsigned: &mut Unsigned) -> Result<(), ChainError> {
+        let proven =
+            self.prover.as_ref().map_or(Ok(()), |prover| wmall_chain_runtime::add_proof(unsigned, &**prover));
+        proven.map_err(|why| ChainError::Refused(why.to_string()))
+    }
+}
+
+/// A newly signed transaction.
+pub(crate) struct Prepared {
+    pub(crate) transaction: Transaction,
+    /// A checkpoint that existed before the transaction did. Not verified yet.
+    pub(crate) anchor: Option<CertifiedCheckpoint>,
+}
+
+impl ChainClient {
+    /// Signs a transaction for the key's own account, with the next nonce of lane 0 and a fee limit of twice
+    /// the current fee. It stays valid for two to three minutes.
+    ///
+    /// Transactions signed concurrently get the same nonce, so only one of them can execute. Use
+    /// [`Self::execute`] or [`Self::act`] for concurrent payments from one key.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::Refused`] if the fee estimate fails, for example because the account cannot pay the fee
+    /// or the key may not sign for it.
+    pub async fn sign(&self, key: &KeyFile, body: Body) -> Result<Transaction, ChainError> {
+        Ok(self.prepare((key, None), &body.into(), 0).await?.transaction)
+    }
+
+    pub(crate) async fn prepare(
+        &self,
+        (key, sponsor): (&KeyFile, Option<&KeyFile>),
+        action: &Provable,
+        lane: u8,
+    ) -> Result<Prepared, ChainError> {
+        let request = |client: WsClient| async move {
+            let anchor = client.checkpoint(None).await.ok().and_then(|bytes| decode(&bytes.0).ok());
+            let until = unique_time(chain_time(&client).await? + VALID_MS);
+            let unsigned =
+                Unsigned::new(&self.network.genesis.id(), key.account(), 0, until, action.body.clone());
+            let nonces = client.account(key.account().into(), None).await.map_err(failed)?.nonces;
+            let nonce = nonces.get(usize::from(lane)).copied().unwrap_or(0);
+            let sponsor = sponsor.filter(|sponsor| sponsor.public() != key.public());
+            let signers = || [key].into_iter().chain(sponsor);
+            let (fee_payer, signatures) = (sponsor.map(KeyFile::account), signers().count() as u8);
+            let unsigned = Unsigned { lane, nonce, fee_payer, signatures, ..unsigned };
+            // Placeholder signatures are enough for an estimate, and no validator can execute the draft.
+            let mut signatures: Vec<_> =
+                signers().map(|key| Signed { key: key.public(), signature: [0; 64] }).collect();
+            signatures.sort_by_key(|signed| signed.key);
+            let mut transaction = Transaction { unsigned, signatures };
+            let fee = client.estimate(Bytes(encode(&transaction))).await.map_err(failed)?.fee;
+            transaction.unsigned.max_fee = fee.saturating_mul(2);
+            action.prove(&mut transaction.unsigned)?;
+            signers().for_each(|key| key.add_to(&mut transaction));
+            Ok(Prepared { transaction, anchor })
+        };
+        self.network.inquire(self.connect(self.home(&key.account())).await?, request).await
+    }
+
+    /// Drafts an unsigned transaction for the council's account in nonce lane 0, stating how many signatures
+    /// it needs. It stays valid for almost a day.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::NotFound`] if the chain has no council.
+    pub async fn draft(&self, body: Body) -> Result<Transaction, ChainError> {
+        self.draft_in_lane(body, 0).await
+    }
+
+    /// Like [`Self::draft`], in a given nonce lane (one of the account's 16 independent nonce sequences).
+    /// Drafts in different lanes can all execute, in any order. Of two open drafts in one lane, only the
+    /// first to be submitted can.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::NotFound`] if the chain has no council, [`ChainError::Refused`] if `lane` is 16 or
+    /// higher.
+    pub async fn draft_in_lane(&self, body: Body, lane: u8) -> Result<Transaction, ChainError> {
+        let (_, signatures) = self.council().await?;
+        let client = self.any().await?;
+        let view = client.account(council().into(), None).await.map_err(failed)?;
+        let nonce = view.nonces.get(usize::from(lane)).copied();
+        let nonce = nonce.ok_or_else(|| ChainError::Refused(format!("lane {lane} does not exist")))?;
+        let until = unique_time(chain_time(&client).await? + MAX_VALID_MS - VALID_MS - SLOTS);
+        let unsigned = Unsigned::new(&self.network.genesis.id(), council(), nonce, until, body);
+        Ok(Transaction { unsigned: Unsigned { signatures, lane, ..unsigned }, signatures: Vec::new() })
+    }
+
+    /// Drafts an unsigned transaction of `sender` that needs several signatures: those of the sender's keys, and for a swap
+    /// those of `other`. It stays valid for almost a day. It uses the nonce lane that [`Self::execute`] leaves alone, so of
+    /// an account's open drafts only the first to be submitted can execute.
+    ///
+    /// # Errors
+    ///
+    /// Only the [common errors](ChainClient#errors).
+    pub async fn draft_shared(
+        &self,
+        sender: AccountId,
+        other: Option<AccountId>,
+        body: Body,
+    ) -> Result<Transaction, ChainError> {
+        self.draft_proven(sender, None, &Provable { cosigner: other, ..body.into() }).await
+    }
+
+    /// Like [`Self::draft_shared`], for an action that may need a proof. A `fee_payer` must sign too.
+    ///
+    /// # Errors
+    ///
+    /// Only the [common errors](ChainClient#errors).
+    pub async fn draft_proven(
+        &self,
+        sender: AccountId,
+        fee_payer: Option<AccountId>,
+        action: &Provable,
+    ) -> Result<Transaction, ChainError> {
+        const LANE: u8 = 15;
+        const NEW_KEYS: u64 = 8;
+        let mut signatures = 0u8;
+        for account in std::collections::BTreeSet::from_iter(
+            [sender].into_iter().chain(action.cosigner).chain(fee_payer),
+        ) {
+            let known = self.entry(self.any().await?, &account, None).await?.0;
+            signatures +=
+                known.map(|bytes| decode::<Account>(&bytes)).transpose()?.map_or(1, |known| known.keys().1);
+        }
+        let (client, fees) =
+            (self.any().await?, wmall_ledger::Parameters::from(&self.parameters().await?).fees);
+        let nonces = client.account(sender.into(), None).await.map_err(failed)?.nonces;
+        let until = unique_time(chain_time(&client).await? + MAX_VALID_MS - VALID_MS - SLOTS);
+        let unsigned = Unsigned::new(
+            &self.network.genesis.id(),
+            sender,
+            nonces.get(usize::from(LANE)).copied().unwrap_or(0),
+            until,
+            action.body.clone(),
+        );
+        let unsigned = Unsigned { fee_payer, ..unsigned };
+        // The other signers' keys may be unknown, so the fee cannot be simulated.
+        let bytes = encode(&unsigned).len() + size_of::<Signed>() * usize::from(signatures);
+        let fees =
+            fees.with_proof(wmall_ledger::Runtime::proof_weight(&wmall_chain_runtime::Modules, &action.body));
+        let mut unsigned = Unsigned {
+            signatures,
+            lane: LANE,
+            max_fee: fees.fee(bytes, NEW_KEYS).saturating_mul(2),
+            ..unsigned
+        };
+        action.prove(&mut unsigned)?;
+        Ok(Transaction { unsigned, signatures: Vec::new() })
+    }
+
+    /// Returns the keys that may sign for an account, proven, or `None` if it has never sent a transaction.
+    ///
+    /// # Errors
+    ///
+    /// Only the [common errors](ChainClient#errors).
+    pub async fn keys_of(&self, account: &AccountId) -> Result<Option<Vec<PublicKey>>, ChainError> {
+        let (account, _) = self.entry(self.any().await?, account, None).await?;
+        Ok(account
+            .map(|bytes| decode::<Account>(&bytes))
+            .transpose()?
+            .map(|account| account.keys().0.to_vec()))
+    }
+
+    /// Returns the council's current keys and how many of them must sign, proven.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::NotFound`] if the chain has no council.
+    pub async fn council(&self) -> Result<(Vec<PublicKey>, u8), ChainError> {
+        let (account, _) = self.entry(self.any().await?, &council(), None).await?;
+        let account = account.ok_or_else(|| ChainError::NotFound("the chain has no council".into()))?;
+        let account: Account = decode(&account)?;
+        let (keys, threshold) = account.keys();
+        Ok((keys.to_vec(), threshold))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn expiry_times_differ_whether_the_clock_stands_or_moves_back() {
+        let earliest = (0..20_000).map(|call: u64| 1_000_000 - call / 2);
+        let times: Vec<(u64, u64)> = earliest.map(|earliest| (earliest, unique_time(earliest))).collect();
+        assert!(times.iter().all(|(earliest, time)| (*earliest..earliest + SLOTS).contains(time)));
+        assert_eq!(times.iter().map(|(_, time)| time).collect::<BTreeSet<_>>().len(), times.len());
+    }
+}

@@ -1,0 +1,192 @@
+//! Reads the modules' state: proven table entries, assets, references and holds, and unverified queries.
+
+use bincode::{Decode, Encode};
+use futures_util::future::join_all;
+use serde_json::Value;
+use wmall_chain_api::{ChainApiClient, Hex, ModuleParameterView};
+use wmall_chain_runtime::issuers::AssetInfo;
+use wmall_chain_runtime::payments::{REFERENCES, Referenced};
+use wmall_client_light::{ChainError, QUICK_CALL_TIMEOUT, failed};
+use wmall_ledger::{
+    ASSET_TERMS, AccountId, AssetId, CertifiedCheckpoint, HOLDS, HoldTerms, Key, KeyProof, Position, SYMBOLS,
+    Table, TableKey, asset_key, decode,
+};
+use wmall_proto::Address;
+
+use crate::ChainClient;
+
+/// The proof of a state key, and the value that it proves.
+pub(crate) type ProvenEntry = ((CertifiedCheckpoint, KeyProof), Option<Vec<u8>>);
+
+impl ChainClient {
+    /// Returns an entry of a module's table, proven, or `None` if it is proven to be absent. The state is that of a
+    /// recent checkpoint.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::Refused`] if the validators' release has no `chain_stateProof`.
+    pub async fn table_entry<K: TableKey, V: Encode + Decode<()>>(
+        &self,
+        table: &Table<K, V>,
+        key: &K,
+    ) -> Result<Option<V>, ChainError> {
+        self.value(&table.key(key), true).await
+    }
+
+    /// Reads a proven value. With `recheck`, an absent one is read again from the most advanced validator, because
+    /// it may just have been written through another one.
+    async fn value<V: Decode<()>>(&self, key: &Key, recheck: bool) -> Result<Option<V>, ChainError> {
+        let request = |client: jsonrpsee_ws_client::WsClient| async move {
+            let view = client.state_proof(Hex(*key)).await.map_err(failed)?;
+            self.entry_of(&client, &view, key).await
+        };
+        let (mut value, state) = match self.network.inquire(self.any().await?, request).await {
+            Err(why) if self.has_no_checkpoint(&why).await => self.entry_at_genesis(key)?,
+            found => found?,
+        };
+        if value.is_none()
+            && recheck
+            && let Some(newest) = self.newest_final().await.filter(|newest| *newest > state.height)
+        {
+            value = self.network.inquire(self.network.final_up_to(newest).await?, request).await?.0;
+        }
+        Ok(value.map(|value| decode(&value)).transpose()?)
+    }
+
+    /// Returns the highest final block that any validator reports.
+    pub(crate) async fn newest_final(&self) -> Option<u64> {
+        self.statuses().await.into_iter().filter_map(|(_, status)| Some(status.ok()?.final_height)).max()
+    }
+
+    /// Returns the proof of a state key with the highest certified checkpoint that any validator gives.
+    pub(crate) async fn newest_entry(&self, key: &Key) -> Result<ProvenEntry, ChainError> {
+        let request = |client: jsonrpsee_ws_client::WsClient| async move {
+            let view = client.state_proof(Hex(*key)).await.map_err(failed)?;
+            let (value, _) = self.entry_of(&client, &view, key).await?;
+            Ok(((decode(&view.checkpoint.0)?, decode(&view.proof.0)?), value))
+        };
+        let of = async |validator: &Address| -> Option<ProvenEntry> {
+            let (client, _) = self.network.dial_witness(validator, QUICK_CALL_TIMEOUT).await.ok()?;
+            tokio::time::timeout(QUICK_CALL_TIMEOUT, request(client)).await.ok()?.ok()
+        };
+        let all = join_all(self.network.validators.iter().map(of)).await.into_iter().flatten();
+        match all.max_by_key(|((certified, _), _)| certified.checkpoint.sequence) {
+            Some(newest) => Ok(newest),
+            None => self.network.inquire(self.any().await?, request).await,
+        }
+    }
+
+    /// Like [`Self::table_entry`], for an entry that changes: it is read from the validator that is furthest ahead.
+    ///
+    /// # Errors
+    ///
+    /// Only the [common errors](ChainClient#errors).
+    pub async fn latest_entry<K: TableKey, V: Encode + Decode<()>>(
+        &self,
+        table: &Table<K, V>,
+        key: &K,
+    ) -> Result<Option<V>, ChainError> {
+        match self.newest_entry(&table.key(key)).await {
+            Ok((_, value)) => Ok(value.map(|value| decode(&value)).transpose()?),
+            Err(why) if self.has_no_checkpoint(&why).await => self.table_entry(table, key).await,
+            Err(why) => Err(why),
+        }
+    }
+
+    /// Returns the key to which private records and hidden amounts are encrypted for an account, proven.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::NotFound`] if the account has not registered one.
+    pub async fn reader_of(&self, account: &AccountId) -> Result<wmall_client_store::ReaderId, ChainError> {
+        let key = self.table_entry(&wmall_chain_runtime::private::READERS, account).await?;
+        key.and_then(wmall_client_store::ReaderId::new).ok_or_else(|| {
+            ChainError::NotFound(format!(
+                "{} has no reader key; it must run `wmall private register` first",
+                account.address()
+            ))
+        })
+    }
+
+    /// Returns an asset with its symbol, proven.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::NotFound`] if it does not exist, or as [`Self::table_entry`].
+    pub async fn asset(&self, id: AssetId) -> Result<AssetInfo, ChainError> {
+        let asset = self.value(&asset_key(id), true).await?;
+        let asset = asset.ok_or_else(|| ChainError::NotFound(format!("there is no asset {id}")))?;
+        Ok(AssetInfo { id, asset, terms: self.value(&ASSET_TERMS.key(&id), false).await? })
+    }
+
+    /// Returns the asset with this symbol, proven. The symbol may be in any case.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::asset`].
+    pub async fn asset_by_symbol(&self, symbol: &str) -> Result<AssetInfo, ChainError> {
+        let id = self.table_entry(&SYMBOLS, &symbol.to_ascii_uppercase()).await?;
+        self.asset(id.ok_or_else(|| ChainError::NotFound(format!("no asset has the symbol {symbol:?}")))?)
+            .await
+    }
+
+    /// Returns the first use of a sender's reference, proven, or `None` if no final transaction has used it.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::table_entry`].
+    pub async fn reference(
+        &self,
+        sender: &AccountId,
+        reference: &str,
+    ) -> Result<Option<Referenced>, ChainError> {
+        self.table_entry(&REFERENCES, &(*sender, reference.into())).await
+    }
+
+    /// Returns an open hold, proven.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::NotFound`] if it is not open, or as [`Self::table_entry`].
+    pub async fn hold(&self, id: u64) -> Result<HoldTerms, ChainError> {
+        let hold = self.table_entry(&HOLDS, &Position(id.into())).await?;
+        let closed = || {
+            ChainError::NotFound(format!(
+                "hold {id} is not open; it may have been captured or voided, or have expired"
+            ))
+        };
+        hold.map(|hold| hold.terms).ok_or_else(closed)
+    }
+
+    /// Runs a module's query at one validator, unverified. The OpenRPC document has the schemas.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::Refused`] if the query is invalid.
+    pub async fn query(&self, module: &str, query: Value) -> Result<Value, ChainError> {
+        self.any().await?.query(module.into(), query).await.map_err(failed)
+    }
+
+    /// Like [`Self::query`], and decodes the response.
+    ///
+    /// # Errors
+    ///
+    /// Also [`ChainError::NotProven`] if the response is not a `T`.
+    pub async fn query_as<T: serde::de::DeserializeOwned>(
+        &self,
+        module: &str,
+        query: Value,
+    ) -> Result<T, ChainError> {
+        serde_json::from_value(self.query(module, query).await?)
+            .map_err(|error| ChainError::NotProven(error.to_string()))
+    }
+
+    /// Returns the module parameters in force, as one validator reports them.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::Refused`] if the validator's release has none.
+    pub async fn module_parameters(&self) -> Result<Vec<ModuleParameterView>, ChainError> {
+        self.any().await?.module_parameters().await.map_err(failed)
+    }
+}

@@ -1,0 +1,128 @@
+//! Reads WMALL's supply and income, rewards, the market and the association.
+
+use serde_json::json;
+use wmall_base::clock::now_ms;
+use wmall_chain_runtime::gov::{Association, PROPOSALS, Proposal, VotingPower};
+use wmall_chain_runtime::market::{Book, Order, Side, TreasuryQuote};
+use wmall_chain_runtime::rewards::{Earnings, NodeReward};
+use wmall_chain_runtime::{equity, rewards};
+use wmall_client_light::ChainError;
+use wmall_ledger::{AccountId, AssetId, Position};
+
+use crate::ChainClient;
+
+impl ChainClient {
+    /// Returns the supply of WMALL, its allocations and the network's income, unverified.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::NotFound`] if the council has not created WMALL.
+    pub async fn equity(&self) -> Result<equity::Overview, ChainError> {
+        let overview: Option<_> = self.query_as("equity", json!("overview")).await?;
+        overview.ok_or_else(|| {
+            ChainError::NotFound("the council has not created WMALL yet (`wmall equity create`)".into())
+        })
+    }
+
+    /// Returns the units of POINT that an account can claim as dividends now, unverified.
+    ///
+    /// # Errors
+    ///
+    /// Only the [common errors](ChainClient#errors).
+    pub async fn dividends(&self, account: &AccountId) -> Result<u64, ChainError> {
+        let query = json!({ "dividends": { "account": account, "at_ms": now_ms() } });
+        let units: String = self.query_as("equity", query).await?;
+        units.parse().map_err(|_| ChainError::NotProven("the dividends are not a number".into()))
+    }
+
+    /// Returns a proposal with its votes, proven.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::NotFound`] if there is none with this id.
+    pub async fn proposal(&self, id: u64) -> Result<Proposal, ChainError> {
+        let found = self.table_entry(&PROPOSALS, &Position(id.into())).await?;
+        found.ok_or_else(|| ChainError::NotFound(format!("there is no proposal {id}")))
+    }
+
+    /// Returns the budgets of the rewards, and their recent periods, unverified.
+    ///
+    /// # Errors
+    ///
+    /// Only the [common errors](ChainClient#errors).
+    pub async fn rewards(&self) -> Result<rewards::Overview, ChainError> {
+        self.query_as("rewards", json!("overview")).await
+    }
+
+    /// Returns an account's rewards for trade and storage, unverified.
+    ///
+    /// # Errors
+    ///
+    /// Only the [common errors](ChainClient#errors).
+    pub async fn earnings(&self, account: &AccountId) -> Result<Earnings, ChainError> {
+        self.query_as("rewards", json!({ "earnings": account })).await
+    }
+
+    /// Returns the data nodes' figures and rewards in a period that has been paid, unverified.
+    ///
+    /// # Errors
+    ///
+    /// Only the [common errors](ChainClient#errors).
+    pub async fn node_rewards(&self, period: u32) -> Result<Vec<NodeReward>, ChainError> {
+        self.query_as("rewards", json!({ "nodes": { "period": period } })).await
+    }
+
+    /// Returns the order book and the recent auctions of WMALL or a merchant's points, unverified.
+    ///
+    /// # Errors
+    ///
+    /// Only the [common errors](ChainClient#errors).
+    pub async fn book(&self, asset: AssetId) -> Result<Book, ChainError> {
+        self.query_as("market", json!({ "book": asset })).await
+    }
+
+    /// Returns an account's open orders, unverified.
+    ///
+    /// # Errors
+    ///
+    /// Only the [common errors](ChainClient#errors).
+    pub async fn orders(&self, account: &AccountId) -> Result<Vec<Order>, ChainError> {
+        self.query_as("market", json!({ "orders": account })).await
+    }
+
+    /// Returns the price at which a holder can buy WMALL from the treasury now, or sell it, unverified.
+    ///
+    /// # Errors
+    ///
+    /// Only the [common errors](ChainClient#errors).
+    pub async fn treasury_quote(&self, side: Side) -> Result<TreasuryQuote, ChainError> {
+        self.query_as("market", json!({ "treasury": { "side": side, "at_ms": now_ms() } })).await
+    }
+
+    /// Returns the seats, the candidates and the election, unverified.
+    ///
+    /// # Errors
+    ///
+    /// Only the [common errors](ChainClient#errors).
+    pub async fn association(&self) -> Result<Association, ChainError> {
+        self.query_as("gov", json!("association")).await
+    }
+
+    /// Returns a member's locked WMALL and its voting weight, unverified.
+    ///
+    /// # Errors
+    ///
+    /// Only the [common errors](ChainClient#errors).
+    pub async fn voting_power(&self, member: &AccountId) -> Result<VotingPower, ChainError> {
+        self.query_as("gov", json!({ "power": member })).await
+    }
+
+    /// Returns up to 25 proposals, starting at an id, unverified.
+    ///
+    /// # Errors
+    ///
+    /// Only the [common errors](ChainClient#errors).
+    pub async fn proposals(&self, from: u64) -> Result<Vec<Proposal>, ChainError> {
+        self.query_as("gov", json!({ "proposals": { "from": from } })).await
+    }
+}

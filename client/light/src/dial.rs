@@ -1,0 +1,154 @@
+//! Connects to validators: in plain text on the local machine, with TLS and an access token to remote ones.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use jsonrpsee::core::client::Error as CallError;
+use jsonrpsee_ws_client::{HeaderMap, HeaderValue, WsClient, WsClientBuilder};
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, ServerName};
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
+use wmall_base::text;
+use wmall_chain_base::{ChainAccess, ChainConfig, Hex, StatusView, Token};
+use wmall_proto::Address;
+use wmall_proto::address::Host;
+
+use crate::error::{ChainError, failed};
+use crate::rpc::LightApiClient;
+
+/// Timeout for each step of establishing a connection.
+pub(crate) const DIAL: Duration = Duration::from_secs(3);
+/// Timeout for a call that does not wait for a block. After it, the client tries the next validator.
+pub const QUICK_CALL_TIMEOUT: Duration = Duration::from_secs(5);
+/// Connect timeout for each IP address that a host name resolves to.
+const PER_ADDRESS_TIMEOUT: Duration = Duration::from_secs(1);
+/// Maximum size of a response in bytes. Validators send nothing larger.
+const MAX_RESPONSE_BYTES: u32 = 64 << 20;
+
+/// Opens WebSocket connections to validators.
+pub struct Dialer {
+    /// Timeout for one call.
+    timeout: Duration,
+    tls: Option<(TlsConnector, HeaderMap)>,
+    /// The id of the client's chain, and the directory of its genesis.
+    chain: Hex,
+    genesis: PathBuf,
+}
+
+impl Dialer {
+    /// Creates a dialer, loading the CA certificates and token that `config` names.
+    pub(crate) fn new(config: &ChainConfig, chain: Hex, timeout: Duration) -> Result<Self, ChainError> {
+        let tls = config.access.as_ref().map(load).transpose()?;
+        Ok(Self { timeout, tls, chain, genesis: config.genesis.clone() })
+    }
+
+    /// Rejects the status of a validator whose chain id differs from that of the client's genesis.
+    pub(crate) fn same_chain(&self, status: StatusView) -> Result<StatusView, ChainError> {
+        match status.chain == self.chain {
+            true => Ok(status),
+            false => Err(ChainError::other_chain(&self.genesis, self.chain, &status)),
+        }
+    }
+
+    /// Connects to a validator and fetches its status. Waits for the status up to `limit`, but at least
+    /// [`QUICK_CALL_TIMEOUT`].
+    pub async fn dial_with_status(
+        &self,
+        validator: &Address,
+        limit: Duration,
+    ) -> Result<(WsClient, StatusView), ChainError> {
+        let client = self.dial(validator).await?;
+        let late = |_| ChainError::Unreachable(format!("{validator}: timed out"));
+        let status = tokio::time::timeout(limit.max(QUICK_CALL_TIMEOUT), client.status())
+            .await
+            .map_err(late)?
+            .map_err(failed)?;
+        Ok((client, self.same_chain(status)?))
+    }
+
+    /// Connects to a validator.
+    pub async fn dial(&self, validator: &Address) -> Result<WsClient, ChainError> {
+        let unreachable =
+            |why: &dyn std::fmt::Display| ChainError::Unreachable(format!("{validator}: {why}"));
+        let builder =
+            WsClientBuilder::default().connection_timeout(DIAL).request_timeout(self.timeout + DIAL);
+        let builder = builder.max_response_size(MAX_RESPONSE_BYTES);
+        let url = format!("ws://{validator}");
+        let late = |_| unreachable(&"timed out");
+        let stream = tokio::time::timeout(DIAL, connect(validator)).await.map_err(late)?;
+        let stream = stream.map_err(|e| unreachable(&e))?;
+        let connected = match &self.tls {
+            None => builder.build_with_stream(url, stream).await,
+            Some((tls, headers)) => {
+                let secured =
+                    tokio::time::timeout(DIAL, secure(tls, validator, stream)).await.map_err(late)?;
+                let stream = secured.map_err(|e| unreachable(&e))?;
+                builder.set_headers(headers.clone()).build_with_stream(url, stream).await
+            }
+        };
+        connected.map_err(|error| match &error {
+            // `jsonrpsee` exposes the HTTP status only in the error text.
+            CallError::Transport(why) if why.to_string().contains("401") => {
+                ChainError::Denied(validator.clone())
+            }
+            _ => unreachable(&error),
+        })
+    }
+}
+
+fn host(validator: &Address) -> String {
+    match validator.host() {
+        Host::Ip(ip) => ip.to_string(),
+        Host::Name(name) => name.to_string(),
+    }
+}
+
+/// Connects to the first resolved address that accepts. Each address has its own timeout, so that a dead one
+/// does not block the rest.
+async fn connect(validator: &Address) -> std::io::Result<TcpStream> {
+    let mut last = std::io::ErrorKind::NotFound.into();
+    for address in tokio::net::lookup_host((host(validator), validator.port())).await? {
+        match tokio::time::timeout(PER_ADDRESS_TIMEOUT, TcpStream::connect(address)).await {
+            Ok(Ok(stream)) => return stream.set_nodelay(true).map(|()| stream),
+            Ok(Err(error)) => last = error,
+            Err(_) => last = std::io::ErrorKind::TimedOut.into(),
+        }
+    }
+    Err(last)
+}
+
+async fn secure(
+    tls: &TlsConnector,
+    validator: &Address,
+    stream: TcpStream,
+) -> std::io::Result<TlsStream<TcpStream>> {
+    let name = ServerName::try_from(host(validator)).map_err(std::io::Error::other)?;
+    tls.connect(name, stream).await
+}
+
+fn load(access: &ChainAccess) -> Result<(TlsConnector, HeaderMap), ChainError> {
+    let at = |path: &Path, why: &dyn std::fmt::Display| ChainError::Access {
+        path: path.display().to_string(),
+        why: why.to_string(),
+    };
+    let (authorities, token) = (&access.authorities, &access.token);
+    let mut roots = rustls::RootCertStore::empty();
+    let pem = text::read_trimmed(authorities).map_err(|e| at(authorities, &e))?;
+    for certificate in CertificateDer::pem_slice_iter(pem.as_bytes()) {
+        let certificate = certificate.map_err(|_| at(authorities, &"not a valid PEM certificate"))?;
+        roots.add(certificate).map_err(|e| at(authorities, &e))?;
+    }
+    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+    let client = rustls::ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
+    let client = client.map_err(|e| at(authorities, &e))?.with_root_certificates(roots).with_no_client_auth();
+    let shown: Token =
+        text::read(token).map_err(|e| at(token, &e))?.parse().map_err(|why: String| at(token, &why))?;
+    let mut value = HeaderValue::from_str(&format!("Bearer {shown}")).map_err(|e| at(token, &e))?;
+    value.set_sensitive(true);
+    let mut headers = HeaderMap::new();
+    headers.insert("authorization", value);
+    Ok((TlsConnector::from(Arc::new(client)), headers))
+}

@@ -1,0 +1,75 @@
+//! Remembers the newest epoch that a client has verified.
+//!
+//! Retired validators can still sign for their old epoch. A client that has seen that epoch end therefore
+//! rejects every other checkpoint of it. Correct validators always prove with their newest checkpoint.
+
+use std::io::Write;
+use std::path::{Path, PathBuf};
+
+use wmall_base::OutFile;
+use wmall_ledger::{CertifiedCheckpoint, decode, encode};
+
+use crate::error::ChainError;
+
+/// What a client has verified about the chain's epochs.
+#[derive(Default)]
+pub struct Epochs {
+    /// The last checkpoint of each finished epoch, from epoch 0 on.
+    pub(crate) ends: Vec<CertifiedCheckpoint>,
+    /// The newest epoch of any verified checkpoint.
+    pub(crate) newest: u64,
+    pub(crate) file: Option<PathBuf>,
+}
+
+impl Epochs {
+    /// The first epoch that is not known to have ended.
+    pub fn current(&self) -> u64 {
+        self.ends.len() as u64
+    }
+
+    /// The last block of an epoch that is known to have ended.
+    pub fn end_of(&self, epoch: u64) -> Option<u64> {
+        Some(self.ends.get(usize::try_from(epoch).ok()?)?.checkpoint.sequence.0)
+    }
+
+    /// The number of validators in the current epoch, unless it is epoch 0.
+    pub(crate) fn size(&self) -> Option<usize> {
+        Some(self.ends.last()?.checkpoint.next.as_ref()?.1.len())
+    }
+
+    /// Records a verified checkpoint, or rejects it as outdated.
+    pub(crate) fn accept(&mut self, certified: &CertifiedCheckpoint) -> Result<(), ChainError> {
+        let (epoch, before) = (certified.checkpoint.epoch.0, (self.current(), self.newest));
+        // On an idle chain, the end of an epoch stays the newest checkpoint.
+        let is_last_end = self.ends.last().is_some_and(|end| end.checkpoint == certified.checkpoint);
+        if epoch < self.newest || epoch < self.current() && !is_last_end {
+            let file = self.file.as_ref().map(|file| format!(" (recorded in {})", file.display()));
+            let why = format!("epoch {epoch} is known to have ended{}", file.unwrap_or_default());
+            return Err(ChainError::NotProven(why));
+        }
+        self.newest = epoch;
+        if epoch == self.current() && certified.is_last_of_its_epoch() {
+            self.ends.push(certified.clone());
+        }
+        if let Some(file) = self.file.as_ref().filter(|_| before != (self.current(), self.newest))
+            && let Err(error) = self.save(file)
+        {
+            tracing::warn!(%error, file = %file.display(), "cannot record the verified epochs");
+        }
+        Ok(())
+    }
+
+    fn save(&self, file: &Path) -> std::io::Result<()> {
+        // Another process may have seen more.
+        if read(file).is_some_and(|(newest, ends)| (ends.len(), newest) >= (self.ends.len(), self.newest)) {
+            return Ok(());
+        }
+        let mut out = OutFile::create(file)?;
+        out.file().write_all(&encode(&(self.newest, self.ends.clone())))?;
+        out.publish()
+    }
+}
+
+pub(crate) fn read(file: &Path) -> Option<(u64, Vec<CertifiedCheckpoint>)> {
+    decode(&std::fs::read(file).ok()?).ok()
+}

@@ -1,0 +1,374 @@
+//! Health checks of the ledger, evaluated on the statuses that its validators report.
+//!
+//! `wmall health` shows these findings together with those of the storage cluster. docs/health.md contains
+//! the same table.
+
+use std::collections::BTreeMap;
+
+use wmall_proto::Address;
+use wmall_proto::health::{CHAIN_HALTS, CODES, Finding, GATEWAY_CHECKS, Severity};
+
+use wmall_base::human::{show_bytes, show_ms};
+use wmall_chain_base::StatusView;
+
+use crate::ChainError;
+
+/// The address of each configured validator, with its status or error.
+pub(crate) type Answers = [(Address, Result<StatusView, ChainError>)];
+
+/// A health check of the ledger, with the details to report when it fails.
+#[derive(Clone, Copy)]
+pub struct ChainPromise {
+    /// Code of the finding. Stable across releases.
+    pub code: &'static str,
+    /// Severity of the finding.
+    pub severity: Severity,
+    /// The condition that holds on a healthy chain.
+    pub promise: &'static str,
+    /// What the operator should do when the check fails.
+    pub advice: &'static str,
+    broken: fn(&Answers) -> Option<String>,
+}
+
+/// The first eight entries of [`CHAIN_CHECKS`]. Deprecated: it cannot grow, because an array's length is part
+/// of its type.
+pub const CHAIN_PROMISES: [ChainPromise; 8] =
+    *CHAIN_CHECKS.first_chunk().expect("CHAIN_CHECKS has at least eight entries");
+
+/// All health checks of a chain.
+pub const CHAIN_CHECKS: &[ChainPromise] = &[
+    ChainPromise {
+        code: "CHAIN_UNREACHABLE",
+        severity: Severity::Error,
+        promise: "At least one configured validator responds",
+        advice: "check that the validators are running, then check the addresses, `authorities` and `token` \
+             under `[chain]` in the client's configuration",
+        broken: |answers| {
+            let first = answers.first()?.1.as_ref().err()?;
+            (!any_responds(answers)).then(|| format!("cannot reach the chain: {first}"))
+        },
+    },
+    ChainPromise {
+        code: "CHAIN_STOPPED",
+        severity: Severity::Error,
+        promise: "A quorum of validators is producing blocks",
+        advice: "start the validators that are down; if too many were wiped or restored from a backup, resume \
+             the chain: see docs/runbook.md",
+        broken: stopped,
+    },
+    ChainPromise {
+        code: "CHAIN_AT_RISK",
+        severity: Severity::Error,
+        promise: "The chain can lose one more validator without stopping",
+        advice: "start the validators that are down, and restart no others until they are back; `wmall chain \
+             status` lists them",
+        broken: |answers| {
+            let Voters { count, size, quorum } = voters(answers)?;
+            (count == quorum).then(|| {
+                format!("only {count} of {size} validators are voting; losing one more stops the chain")
+            })
+        },
+    },
+    ChainPromise {
+        code: "CHAIN_WAITS",
+        severity: Severity::Error,
+        promise: "Archiving keeps up with block production",
+        advice: "find out why the store is not accepting blocks: check the other health findings and `wmall \
+             chain status`; do not restart the validators",
+        broken: |answers| {
+            let waiting = heard(answers).find(|status| status.state == "waiting")?;
+            let why = waiting.archive_error.as_deref().unwrap_or("archiving is slow");
+            Some(format!("block production is paused until more blocks are archived: {why}"))
+        },
+    },
+    ChainPromise {
+        code: "VALIDATOR_DIVERGED",
+        severity: Severity::Error,
+        promise: "All validators compute the same state",
+        advice: "stop the validator, keep its data directory for investigation, and start it with a new one: \
+             see docs/guides/recover.md",
+        broken: |answers| named("state differs from the quorum's", answers, |s| s.state == "diverged"),
+    },
+    ChainPromise {
+        code: "VALIDATORS_SILENT",
+        severity: Severity::Warning,
+        promise: "Every configured validator responds",
+        advice: "start these validators or check the network; remove permanently retired ones from the \
+             client's configuration",
+        broken: |answers| {
+            heard(answers).next()?;
+            let silent =
+                answers.iter().filter(|(_, answer)| answer.as_ref().is_err_and(|e| !e.is_other_chain()));
+            let silent: Vec<String> = silent.map(|(address, _)| address.to_string()).collect();
+            (!silent.is_empty()).then(|| format!("no response from {}", silent.join(", ")))
+        },
+    },
+    ChainPromise {
+        code: "ARCHIVE_FAILS",
+        severity: Severity::Warning,
+        promise: "Validators can write to the archive",
+        advice: "check that the store accepts writes, and that the validators' certificates are valid and have \
+             write access",
+        broken: |answers| named("cannot write to the archive", answers, |s| s.archive_error.is_some()),
+    },
+    ChainPromise {
+        code: "VALIDATOR_CLOCK_SKEW",
+        severity: Severity::Warning,
+        promise: "Each validator's clock is within 2.5 s of the primary's",
+        advice: "synchronise the clock with NTP and restart the validator; if all validators but the primary \
+             are listed, fix the primary's clock",
+        broken: |answers| {
+            named("clock differs from the primary's by more than 2.5 s", answers, StatusView::is_clock_off)
+        },
+    },
+    ChainPromise {
+        code: "CHAIN_FORKED",
+        severity: Severity::Error,
+        promise: "The chain has a single certified history",
+        advice: "stop accepting payments and keep every data directory; the chain's members must decide which \
+             history to keep: see docs/runbook.md",
+        broken: |answers| explained(answers, |s| s.fork.clone()),
+    },
+    ChainPromise {
+        code: "CHAIN_MISMATCH",
+        severity: Severity::Error,
+        promise: "The client's genesis matches the chain that the validators run",
+        advice: "correct `genesis` or `validators` under `[chain]` in the client's configuration",
+        broken: |answers| {
+            let mut errors = answers.iter().filter_map(|(_, answer)| answer.as_ref().err());
+            errors.find(|error| error.is_other_chain()).map(ToString::to_string)
+        },
+    },
+    ChainPromise {
+        code: "ARCHIVE_GAP",
+        severity: Severity::Error,
+        promise: "Every archived block is in the store",
+        advice: "do not run `wmall meta allow-deletion`; keep all validators and data nodes running while the \
+             validators rewrite the missing files",
+        broken: |answers| explained(answers, |s| s.archive.as_ref()?.gap.clone()),
+    },
+    ChainPromise {
+        code: "ARCHIVE_WEAK",
+        severity: Severity::Warning,
+        promise: "The archive is durable enough for validators to prune their blocks",
+        advice: "keep the chain's buckets in a pool that survives the loss of a node, with `--retain forever`",
+        broken: |answers| explained(answers, |s| s.archive.as_ref()?.weakness.clone()),
+    },
+    ChainPromise {
+        code: "VALIDATOR_DISK_FULL",
+        severity: Severity::Error,
+        promise: "Validators have the disk space to accept transactions",
+        advice: "free or add space on the volume of `data_dir`; no restart is needed",
+        broken: |answers| {
+            explained(answers, |s| {
+                let free = show_bytes(s.disk.filter(|disk| disk.full)?.free_bytes);
+                Some(format!("the disk is nearly full ({free} free), so transactions are rejected"))
+            })
+        },
+    },
+    ChainPromise {
+        code: "VALIDATOR_DISK_LOW",
+        severity: Severity::Warning,
+        promise: "Validators have the disk space to take snapshots",
+        advice: "free or add space on the volume of `data_dir`; no restart is needed",
+        broken: |answers| {
+            explained(answers, |s| {
+                let free = show_bytes(s.disk.filter(|disk| disk.low && !disk.full)?.free_bytes);
+                Some(format!("the disk is low on space ({free} free), so no snapshot is taken"))
+            })
+        },
+    },
+    ChainPromise {
+        code: "CHAIN_TIME_AHEAD",
+        severity: Severity::Warning,
+        promise: "Chain time is not ahead of the validators' wall clocks",
+        advice: "check the validators' clocks; if they are correct, wait until they catch up, because chain \
+             time never goes back",
+        broken: |answers| {
+            let most =
+                heard(answers).filter(|s| s.is_chain_time_ahead()).max_by_key(|s| s.chain_time_ahead_ms)?;
+            let ahead = show_ms(most.chain_time_ahead_ms / 1000 * 1000);
+            named(
+                &format!("chain time is up to {ahead} ahead of the clock"),
+                answers,
+                StatusView::is_chain_time_ahead,
+            )
+        },
+    },
+    ChainPromise {
+        code: "VALIDATOR_REJOINING",
+        severity: Severity::Warning,
+        promise: "No validator is waiting to rejoin",
+        advice: "keep the validator running; only one validator can rejoin every ten minutes, and only while a \
+             quorum is voting",
+        broken: |answers| {
+            explained(answers, |s| {
+                Some(match s.rejoin?.wait_ms.div_ceil(1000) {
+                    0 => "lost its vote log; waiting for a quorum to let it rejoin".into(),
+                    seconds => format!("lost its vote log; can ask to rejoin in {}", show_ms(seconds * 1000)),
+                })
+            })
+        },
+    },
+    ChainPromise {
+        code: "FOLLOWERS_OPEN",
+        severity: Severity::Warning,
+        promise: "Only listed followers can read the chain",
+        advice: "list the followers' keys in `[followers] allow` of each validator, or set `allow = []`",
+        broken: |answers| {
+            named("any peer that has the genesis can connect and read the chain", answers, |s| {
+                s.followers_open
+            })
+        },
+    },
+    ChainPromise {
+        code: "VALIDATOR_OUTDATED",
+        severity: Severity::Error,
+        promise: "Every node supports the chain's protocol version",
+        advice: "install the release that the other validators run, and restart the node",
+        broken: |answers| {
+            let versions = heard(answers).filter_map(|s| s.protocol.as_ref());
+            let needed = versions.map(|protocol| protocol.next.unwrap_or(protocol.current)).max()?;
+            explained(answers, |s| {
+                let newest = s.protocol.as_ref().map_or(1, |protocol| protocol.newest);
+                (newest < needed).then(|| format!("supports protocol {newest}, but the chain needs {needed}"))
+            })
+        },
+    },
+    ChainPromise {
+        code: "POINT_UNDERBACKED",
+        severity: Severity::Warning,
+        promise: "The points in the basket are worth the POINT minted against them",
+        advice: "`wmall reserve show` has the figures; the council must take this up with the merchant: see docs/runbook.md",
+        broken: |answers| {
+            let assets = &heard(answers).max_by_key(|s| s.height)?.underbacked_assets;
+            (!assets.is_empty())
+                .then(|| format!("the basket's points of the assets {assets:?} have lost too much value"))
+        },
+    },
+    ChainPromise {
+        code: "DEPOSIT_OVERDUE",
+        severity: Severity::Warning,
+        promise: "Merchants cover the shortfalls of their deposits in time",
+        advice: "these merchants cannot award points until they pay with `wmall settlement deposit`",
+        broken: |answers| {
+            let names = &heard(answers).max_by_key(|s| s.height)?.overdue_merchants;
+            (!names.is_empty()).then(|| format!("a shortfall is overdue at {names:?}"))
+        },
+    },
+    ChainPromise {
+        code: "OFFENDER_SEATED",
+        severity: Severity::Warning,
+        promise: "The association replaces validators that have equivocated",
+        advice: "the next roll call replaces it if an elected candidate is running; `wmall gov show` lists them",
+        broken: |answers| {
+            let keys = &heard(answers).max_by_key(|s| s.height)?.seated_offenders;
+            let keys = Vec::from_iter(keys.iter().map(|key| wmall_ledger::show_key(&key.0)));
+            (!keys.is_empty()).then(|| {
+                format!("these validators have equivocated and keep their seats: {}", keys.join(", "))
+            })
+        },
+    },
+    ChainPromise {
+        code: "STORAGE_UNATTESTED",
+        severity: Severity::Warning,
+        promise: "Enough attestors report for the storage rewards",
+        advice: "each attestor must keep `wmall node attest` running; `wmall equity show` lists who has reported",
+        broken: |answers| {
+            let is_missing = heard(answers).max_by_key(|s| s.height)?.storage_unattested;
+            is_missing
+                .then(|| "the last storage rewards were not paid, because too few attestors reported".into())
+        },
+    },
+];
+
+/// Returns the codes of all health findings: the storage cluster's, the ledger's, and the gateways'.
+pub fn finding_codes() -> Vec<&'static str> {
+    let of_chain = CHAIN_CHECKS.iter().map(|promise| promise.code);
+    CODES.into_iter().chain(of_chain).chain(GATEWAY_CHECKS.iter().map(|check| check.code)).collect()
+}
+
+/// Runs all of [`CHAIN_CHECKS`] on the result of `ChainClient::statuses`, and
+/// returns a finding for each failed check.
+pub fn chain_health(answers: &Answers) -> Vec<Finding> {
+    let finding = |&ChainPromise { code, severity, advice, broken, .. }: &ChainPromise| {
+        Some(Finding { code, severity, what: broken(answers)?, advice, muted: false })
+    };
+    CHAIN_CHECKS.iter().filter_map(finding).collect()
+}
+
+/// Explains why the chain produces no blocks. Returns `None` if it is running or no validator responds.
+pub fn halt_of(answers: &Answers) -> Option<String> {
+    let findings = chain_health(answers);
+    CHAIN_HALTS
+        .iter()
+        .find_map(|code| Some(findings.iter().find(|finding| finding.code == *code)?.what.clone()))
+}
+
+fn stopped(answers: &Answers) -> Option<String> {
+    let Voters { count, size, quorum } = voters(answers)?;
+    if count < quorum && heard(answers).all(|status| status.seat.is_none()) {
+        return Some(format!(
+            "only followers respond, and they are connected to {count} of {size} validators; the other \
+             validators are down, or do not list these followers in `followers.allow`"
+        ));
+    }
+    if count < quorum {
+        let causes = [
+            named("; stopped by a fork", answers, |s| s.fork.is_some()),
+            named("; vote log lost", answers, |s| s.rejoin.is_some()),
+            explained(answers, |s| {
+                Some(format!("catching up to block {}, which the archive has certified", s.adopting_height?))
+            })
+            .map(|why| format!("; {why}")),
+        ];
+        let causes: String = causes.into_iter().flatten().collect();
+        return Some(format!(
+            "only {count} of {size} validators are voting, and a quorum needs {quorum}{causes}"
+        ));
+    }
+    // A stall at a lagging validator is a local problem. CHAIN_WAITS covers a stall caused by the archive.
+    let height = heard(answers).map(|status| status.height).max()?;
+    let stalled = heard(answers).find(|s| s.is_stalled() && s.height == height && s.state != "waiting")?;
+    let waited = show_ms(stalled.stalled_ms / 1000 * 1000);
+    Some(format!("transactions have been pending at {} for {waited} without a new block", stalled.name))
+}
+
+fn any_responds(answers: &Answers) -> bool {
+    answers.iter().any(|(_, answer)| answer.as_ref().map_or_else(ChainError::is_other_chain, |_| true))
+}
+
+/// Lists the validators for which `why` has an explanation. Equal explanations are merged.
+fn explained(answers: &Answers, why: impl Fn(&StatusView) -> Option<String>) -> Option<String> {
+    let mut groups: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+    for (why, status) in heard(answers).filter_map(|status| Some((why(status)?, status))) {
+        groups.entry(why).or_default().push(&status.name);
+    }
+    let groups: Vec<String> =
+        groups.iter().map(|(why, names)| format!("{}: {why}", names.join(", "))).collect();
+    (!groups.is_empty()).then(|| groups.join("; "))
+}
+
+pub(crate) fn heard(answers: &Answers) -> impl Iterator<Item = &StatusView> {
+    answers.iter().filter_map(|(_, answer)| answer.as_ref().ok())
+}
+
+/// The number of voting validators, the size of the validator set, and the quorum size.
+pub(crate) struct Voters {
+    pub(crate) count: u64,
+    pub(crate) size: u64,
+    pub(crate) quorum: u64,
+}
+
+/// Estimates the voters: the highest connection count reported in the newest epoch, minus the validators
+/// known to abstain. Returns `None` if no validator responds.
+pub(crate) fn voters(answers: &Answers) -> Option<Voters> {
+    let newest = heard(answers).max_by_key(|status| (status.epoch, status.connected))?;
+    let count = newest.connected.saturating_sub(heard(answers).filter(|s| s.abstains()).count() as u64);
+    Some(Voters { count, size: newest.validators, quorum: newest.quorum() })
+}
+
+fn named(what: &str, answers: &Answers, is: impl Fn(&StatusView) -> bool) -> Option<String> {
+    let names: Vec<&str> = heard(answers).filter(|s| is(s)).map(|status| status.name.as_str()).collect();
+    (!names.is_empty()).then(|| format!("{what}: {}", names.join(", ")))
+}

@@ -1,0 +1,28 @@
+//! The part of the ledger client that needs none of the chain's modules: connections, verified checkpoints and blocks,
+//! and health checks. Metadata nodes monitor a chain with it. Applications use `wmall_client`.
+//!
+//! No single validator is trusted. The client learns each validator set by following the epochs from the genesis.
+
+#![warn(missing_docs)]
+
+mod checkpoints;
+mod dial;
+mod epochs;
+mod error;
+mod health;
+mod network;
+mod rpc;
+mod safety;
+mod witnesses;
+
+#[cfg(test)]
+mod tests;
+
+pub use dial::{Dialer, QUICK_CALL_TIMEOUT};
+pub use epochs::Epochs;
+pub use error::{ChainError, failed};
+pub use health::{CHAIN_CHECKS, CHAIN_PROMISES, ChainPromise, chain_health, finding_codes, halt_of};
+pub use network::{Followed, Network};
+pub use safety::{harm_of_deletion, harm_of_membership, harm_of_stop};
+pub use witnesses::Witnesses;
+pub use wmall_chain_base::{ChainAccess, ChainConfig};

@@ -1,0 +1,123 @@
+//! Chooses validators, and reads their status and their final blocks.
+
+use std::sync::Mutex;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use jsonrpsee_ws_client::WsClient;
+use wmall_archive::FinalBlock;
+use wmall_chain_base::{ChainConfig, GenesisDirectory, StatusView};
+use wmall_ledger::{CertifiedCheckpoint, Genesis, LightClient, decode};
+use wmall_proto::Address;
+use wmall_rbft::Zip215;
+
+use crate::dial::{Dialer, QUICK_CALL_TIMEOUT};
+use crate::epochs::Epochs;
+use crate::error::{ChainError, failed};
+use crate::rpc::LightApiClient;
+
+/// A light client that knows an epoch's validators, with the epoch-ending checkpoints that lead to that
+/// epoch.
+pub type Followed = (LightClient, Vec<CertifiedCheckpoint>);
+
+/// The validators of one chain, and the epochs that have been verified. It holds no connection.
+pub struct Network {
+    /// RPC addresses of the validators.
+    pub validators: Vec<Address>,
+    /// The root of trust for all proofs.
+    pub genesis: Genesis,
+    /// Time limit for one call.
+    pub timeout: Duration,
+    /// Opens the connections.
+    pub dialer: Dialer,
+    pub(crate) epochs: Mutex<Epochs>,
+}
+
+impl Network {
+    /// Loads the genesis and the credentials that `config` names, without contacting a validator.
+    pub fn open(config: &ChainConfig, timeout: Duration) -> Result<Self, ChainError> {
+        Self::new(config, GenesisDirectory::new(&config.genesis).load()?, timeout)
+    }
+
+    /// Like [`Self::open`], with a genesis that is already loaded.
+    pub fn new(config: &ChainConfig, genesis: Genesis, timeout: Duration) -> Result<Self, ChainError> {
+        let dialer = Dialer::new(config, genesis.id().0.into(), timeout)?;
+        Ok(Self { validators: config.validators.clone(), genesis, timeout, dialer, epochs: Mutex::default() })
+    }
+
+    /// Connects to a validator at which block `height` is final, or else to the one that is closest.
+    pub async fn final_up_to(&self, height: u64) -> Result<WsClient, ChainError> {
+        self.choose(0, |status| height.saturating_sub(status.final_height)).await
+    }
+
+    /// Connects to the first up-to-date validator for which `lacks` returns 0, or else to the best one that
+    /// responds.
+    pub async fn choose(
+        &self,
+        first: usize,
+        lacks: impl Fn(&StatusView) -> u64,
+    ) -> Result<WsClient, ChainError> {
+        let (mut others, mut last) =
+            (Vec::new(), ChainError::Unreachable("the configuration lists no validators".into()));
+        for i in 0..self.validators.len() {
+            let is_only_one_left = i + 1 == self.validators.len() && others.is_empty();
+            let limit = if is_only_one_left { self.timeout } else { QUICK_CALL_TIMEOUT };
+            let validator = &self.validators[(first + i) % self.validators.len()];
+            match self.dialer.dial_with_status(validator, limit).await {
+                Ok((client, status)) => match (status.is_behind(), lacks(&status)) {
+                    (false, 0) => return Ok(client),
+                    faults => others.push((faults, client)),
+                },
+                Err(error) => last = error,
+            }
+        }
+        others.into_iter().min_by_key(|(faults, _)| *faults).map(|(_, client)| client).ok_or(last)
+    }
+
+    /// Returns a proven block, and the checkpoints that end the epochs before it.
+    pub async fn export(&self, height: u64) -> Result<(FinalBlock, Vec<CertifiedCheckpoint>), ChainError> {
+        let request = |client: WsClient| async move {
+            let mut followed = None;
+            let block = self.proven_block(&client, height, &mut followed).await?;
+            Ok((block, followed.map(|(_, ends)| ends).unwrap_or_default()))
+        };
+        self.inquire(self.final_up_to(height).await?, request).await
+    }
+
+    /// Returns the status of each validator.
+    pub async fn statuses(&self) -> Vec<(Address, Result<StatusView, ChainError>)> {
+        self.ask_each(|client| async move { self.dialer.same_chain(client.status().await.map_err(failed)?) })
+            .await
+    }
+
+    /// Sends a request to all validators concurrently.
+    pub async fn ask_each<T, F: Future<Output = Result<T, ChainError>>>(
+        &self,
+        ask: impl Fn(WsClient) -> F,
+    ) -> Vec<(Address, Result<T, ChainError>)> {
+        let answer = async |validator: &Address| ask(self.dialer.dial(validator).await?).await;
+        join_all(self.validators.iter().map(async |v| (v.clone(), answer(v).await))).await
+    }
+
+    /// Fetches a block and verifies its proof. Caches the light client in `known` for the next call.
+    pub async fn proven_block(
+        &self,
+        client: &WsClient,
+        height: u64,
+        known: &mut Option<Followed>,
+    ) -> Result<FinalBlock, ChainError> {
+        let found: FinalBlock = decode(&client.block_proof(height).await.map_err(failed)?.0)?;
+        if found.block.header.sequence.0 != height {
+            return Err(ChainError::NotProven("the proof is for a different block".into()));
+        }
+        let epoch = found.checkpoint.checkpoint.epoch;
+        let followed = match known.take().filter(|(light, _)| light.newest() == epoch) {
+            Some(followed) => followed,
+            None => self.light_at(client, epoch.0).await?,
+        };
+        found.check(&followed.0, &Zip215)?;
+        self.accept(&found.checkpoint)?;
+        *known = Some(followed);
+        Ok(found)
+    }
+}

@@ -1,0 +1,116 @@
+//! Confirms negative responses. "Not found" and "rejected" have no proof, so they need F + 1 validators.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures_util::stream::{FuturesUnordered, StreamExt};
+use jsonrpsee_ws_client::WsClient;
+use wmall_chain_base::StatusView;
+use wmall_proto::Address;
+
+use crate::dial::QUICK_CALL_TIMEOUT;
+use crate::error::ChainError;
+use crate::network::Network;
+
+/// The validators that have given a negative response to one request.
+pub struct Witnesses<'a> {
+    network: &'a Network,
+    /// The key and the epoch that each address has reported. An address or a key counts only once.
+    reports: BTreeMap<String, ([u8; 32], u64)>,
+}
+
+impl Witnesses<'_> {
+    /// Counts a validator, unless it is a follower or lags behind.
+    pub fn add(&mut self, address: &Address, status: &StatusView) {
+        let is_new = !self.reports.values().any(|(key, _)| *key == status.key.0);
+        if is_new && status.seat.is_some() && !status.is_behind() {
+            self.reports.insert(address.to_string(), (status.key.0, status.epoch));
+        }
+    }
+
+    /// Returns the number of witnesses in the newest verified epoch, and F + 1 for that epoch.
+    fn tally(&self) -> (usize, usize) {
+        let epochs = self.network.epochs();
+        let size = epochs.size().unwrap_or(self.network.genesis.validators.len());
+        let count = self.reports.values().filter(|(_, epoch)| *epoch >= epochs.current()).count();
+        (count, size.saturating_sub(1) / 3 + 1)
+    }
+
+    /// Returns whether there are F + 1 witnesses, so that at least one of them is correct.
+    pub fn suffice(&self) -> bool {
+        let (count, needed) = self.tally();
+        count >= needed
+    }
+
+    /// Returns `negative` if enough validators agree, and an "unconfirmed" error that quotes it otherwise.
+    pub fn confirm(&self, negative: ChainError) -> ChainError {
+        let (count, needed) = self.tally();
+        if count >= needed { negative } else { ChainError::unconfirmed(&negative, count, needed) }
+    }
+}
+
+impl Network {
+    /// Starts to count the validators that give one negative response.
+    pub fn witnesses(&self) -> Witnesses<'_> {
+        Witnesses { network: self, reports: BTreeMap::new() }
+    }
+
+    /// Connects to a validator and verifies the epochs up to its own, so that F is that of the current set.
+    pub async fn dial_witness(
+        &self,
+        validator: &Address,
+        limit: Duration,
+    ) -> Result<(WsClient, StatusView), ChainError> {
+        let (client, status) = self.dialer.dial_with_status(validator, limit).await?;
+        if status.epoch > self.epochs().current() {
+            // A validator that cannot prove its epoch adds nothing to what the client knows.
+            let _ = tokio::time::timeout(QUICK_CALL_TIMEOUT, self.light_at(&client, status.epoch)).await;
+        }
+        Ok((client, status))
+    }
+
+    /// Sends a request over `first`. If that fails, sends it to all validators and returns the first success.
+    pub async fn inquire<T, F: Future<Output = Result<T, ChainError>>>(
+        &self,
+        first: WsClient,
+        request: impl Fn(WsClient) -> F,
+    ) -> Result<T, ChainError> {
+        let mut error = match request(first).await {
+            Ok(found) => return Ok(found),
+            Err(error) => error,
+        };
+        let (mut witnesses, mut responses) = (self.witnesses(), FuturesUnordered::new());
+        for validator in &self.validators {
+            let request = &request;
+            responses.push(async move {
+                let (client, status) = self.dial_witness(validator, QUICK_CALL_TIMEOUT).await.ok()?;
+                Some((validator, status, request(client).await))
+            });
+        }
+        // Each kind of negative response needs its own witnesses.
+        let (mut rejecting, mut missing, mut rejection) = (self.witnesses(), None, None);
+        while let Some(response) = responses.next().await {
+            match response {
+                Some((_, _, Ok(found))) => return Ok(found),
+                Some((address, status, Err(why @ ChainError::NotFound(_)))) => {
+                    witnesses.add(address, &status);
+                    missing = Some(why);
+                }
+                Some((address, status, Err(why @ ChainError::Refused(_)))) => {
+                    rejecting.add(address, &status);
+                    rejection = Some(why);
+                }
+                Some((_, _, Err(why @ ChainError::NotProven(_)))) => error = why,
+                Some(_) | None => {}
+            }
+        }
+        Err(match (missing, rejection, error) {
+            (Some(why), _, _) if witnesses.suffice() => why,
+            (_, Some(why), _) if rejecting.suffice() => why,
+            (_, _, why @ ChainError::NotProven(_)) => why,
+            (Some(why), _, _) | (_, _, why @ ChainError::NotFound(_)) => witnesses.confirm(why),
+            (_, Some(why), _) | (_, _, why @ ChainError::Refused(_)) => rejecting.confirm(why),
+            (None, None, why) => why,
+        })
+    }
+}

@@ -1,0 +1,42 @@
+//! Client of the storage cluster. Servers depend on this crate, because it needs none of the chain's modules.
+//! Applications use it through `wmall_client`.
+
+#![warn(missing_docs)]
+
+mod admin;
+mod batch;
+mod bucket_cache;
+mod check;
+mod combiner;
+mod config;
+mod delivery;
+mod deprecated;
+mod error;
+mod gateway;
+mod get;
+mod grants;
+mod identity;
+mod latency;
+mod many;
+mod map;
+mod namespace;
+mod passes;
+mod put;
+mod queues;
+mod running;
+mod seal;
+mod sealed;
+mod store;
+mod verify;
+
+pub use config::ClientConfig;
+pub use delivery::AddressFile;
+#[allow(deprecated)]
+pub use deprecated::Store;
+pub use error::ClientError;
+pub use get::{Download, Source};
+pub use put::{BeforeCommit, ObjectWriter, PutOptions, PutSummary};
+pub use seal::{Keyring, Opener, ReaderId, ReaderKey, SEGMENT, SealKeys, Sealer, content_size, sealed_size};
+pub use sealed::KeyringChange;
+pub use store::{Client, Progress};
+pub use verify::{VerifyReport, VerifyTrouble};

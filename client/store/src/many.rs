@@ -1,0 +1,165 @@
+//! Uploads and downloads streams of files. The files run concurrently, which lets small ones share batches.
+
+use std::collections::VecDeque;
+use std::task::{Poll, ready};
+
+use bytes::Bytes;
+use futures_util::{FutureExt, Stream, StreamExt, stream};
+use tokio_util::task::AbortOnDropHandle;
+use tracing::Instrument;
+use wmall_proto::RpcError;
+
+use crate::{Client, ClientError, Download, PutOptions, PutSummary, Source};
+
+/// Maximum number of files that were started but whose results were not yet taken.
+const WINDOW_FILES: usize = 256;
+/// No further upload starts while those in the window total this many bytes.
+const WINDOW_BYTES: usize = 32 << 20;
+
+impl Client {
+    /// Uploads many files that are in memory, and yields one result per file, in input order.
+    ///
+    /// Each file is uploaded as by [`Client::put`], with its own options, and fails or succeeds alone. The
+    /// uploads run concurrently, so two files for the same name commit in either order.
+    ///
+    /// `files` is read as the results are consumed, at most 256 files or 32 MiB ahead. Dropping the stream
+    /// cancels the unfinished uploads; a file whose result was not yet yielded may already be committed.
+    ///
+    /// # Errors
+    ///
+    /// Each result can fail as [`Client::put`] does.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # use wmall_client_store as wmall_client;
+    /// use futures_util::{StreamExt, stream};
+    /// use wmall_client::PutOptions;
+    ///
+    /// # async fn example(client: wmall_client::Client) -> Result<(), Box<dyn std::error::Error>> {
+    /// let mut files = Vec::new();
+    /// for height in 0..1000 {
+    ///     let object = Some(("blocks".parse()?, format!("{height:08}").parse()?));
+    ///     files.push((PutOptions { object, ..PutOptions::default() }, format!("block {height}")));
+    /// }
+    /// let mut results = client.put_many(stream::iter(files));
+    /// while let Some(stored) = results.next().await {
+    ///     println!("{}", stored?.id);
+    /// }
+    /// # Ok(()) }
+    /// ```
+    pub fn put_many<S, B>(
+        &self,
+        files: S,
+    ) -> impl Stream<Item = Result<PutSummary, ClientError>> + Unpin + use<S, B>
+    where
+        S: Stream<Item = (PutOptions, B)>,
+        B: Into<Bytes>,
+    {
+        let client = self.clone();
+        in_order(files.map(move |(options, content)| {
+            let (client, content): (_, Bytes) = (client.clone(), content.into());
+            (content.len(), async move { client.put(&mut &content[..], &options).await })
+        }))
+    }
+
+    /// Starts many downloads, and yields one result per source, in input order.
+    ///
+    /// Each source is opened as by [`Client::get`], and fails or succeeds alone. Files of up to 128 KiB are
+    /// fetched in advance. A larger file is fetched when its [`Download`] is read.
+    ///
+    /// `sources` is read as the results are consumed, at most 256 files ahead.
+    ///
+    /// # Errors
+    ///
+    /// Each result can fail as [`Client::get`] does. Unreadable chunks are reported by [`Download::next`].
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # use wmall_client_store as wmall_client;
+    /// use futures_util::{StreamExt, stream};
+    /// use wmall_client::Source;
+    ///
+    /// # async fn example(client: wmall_client::Client, sources: Vec<Source>)
+    /// #     -> Result<(), Box<dyn std::error::Error>> {
+    /// let mut downloads = client.get_many(stream::iter(sources));
+    /// while let Some(download) = downloads.next().await {
+    ///     let mut content = Vec::new();
+    ///     download?.copy_to(&mut content, None).await?;
+    /// }
+    /// # Ok(()) }
+    /// ```
+    pub fn get_many<S>(
+        &self,
+        sources: S,
+    ) -> impl Stream<Item = Result<Download, ClientError>> + Unpin + use<S>
+    where
+        S: Stream<Item = Source>,
+    {
+        let client = self.clone();
+        in_order(sources.map(move |source| {
+            let client = client.clone();
+            let opening = async move {
+                let mut download = client.get(&source, None).await?;
+                download.prefetch().await;
+                Ok(download)
+            };
+            (0, opening)
+        }))
+    }
+}
+
+/// Runs jobs as tasks within the window, and yields their results in order. Each job states its size in bytes.
+fn in_order<T, F>(jobs: impl Stream<Item = (usize, F)>) -> impl Stream<Item = Result<T, ClientError>> + Unpin
+where
+    T: Send + 'static,
+    F: Future<Output = Result<T, ClientError>> + Send + 'static,
+{
+    let (mut jobs, mut running, mut bytes) = (Box::pin(jobs.fuse()), VecDeque::new(), 0);
+    stream::poll_fn(move |context| {
+        while running.len() < WINDOW_FILES
+            && bytes < WINDOW_BYTES
+            && let Poll::Ready(Some((size, job))) = jobs.poll_next_unpin(context)
+        {
+            bytes += size;
+            running.push_back((size, AbortOnDropHandle::new(tokio::spawn(job.in_current_span()))));
+        }
+        let Some((size, task)) = running.front_mut() else {
+            return if jobs.is_done() { Poll::Ready(None) } else { Poll::Pending };
+        };
+        let result = ready!(task.poll_unpin(context));
+        bytes -= *size;
+        running.pop_front();
+        Poll::Ready(Some(result.unwrap_or_else(|panic| Err(RpcError::internal(panic).into()))))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn results_keep_their_order_and_the_input_is_read_only_within_the_window() {
+        for (size, window) in [(1, WINDOW_FILES), (WINDOW_BYTES / 4, 4), (2 * WINDOW_BYTES, 1)] {
+            let started = Cell::new(0);
+            let job = |n: usize| {
+                started.set(n + 1);
+                (size, async move {
+                    for _ in 0..n % 7 {
+                        tokio::task::yield_now().await;
+                    }
+                    Ok(n)
+                })
+            };
+            let mut results = in_order(stream::iter(0..600).map(job));
+            for n in 0..600 {
+                assert_eq!(results.next().await.unwrap().unwrap(), n);
+                assert_eq!(started.get(), (n + window).min(600));
+            }
+            assert!(results.next().await.is_none());
+        }
+    }
+}

@@ -1,0 +1,191 @@
+//! Uploads files: splits the input into chunks, sends each chunk to the acting primary of its replica set,
+//! then commits the file.
+//!
+//! With a seekable reader ([`Client::put_seekable`]), a chunk that the cluster already stores is claimed
+//! instead of sent. If the commit finds that a claim no longer holds, the upload restarts and sends every
+//! chunk.
+//!
+//! At most `WINDOW_BYTES` (`upload.rs`) of chunks are in flight, whatever the file's size.
+
+mod chunk;
+mod claim;
+mod options;
+mod refusals;
+mod upload;
+mod writer;
+
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncSeek, AsyncSeekExt};
+use wmall_manifest::{Chunker, check_chunk_size};
+use wmall_proto::chunk::DEFAULT_CHUNK_SIZE;
+use wmall_proto::{ErrorCode, RpcError, UploadId};
+
+pub use options::{BeforeCommit, PutOptions, PutSummary};
+use upload::{Put, Upload};
+pub use writer::ObjectWriter;
+
+use crate::error::ClientError;
+use crate::seal::SEGMENT;
+use crate::store::Client;
+
+/// Maximum bytes that are read and sealed at a time.
+const MAX_SEALED_READ: usize = 512 << 10;
+
+impl Client {
+    /// Uploads the contents of `reader` as one file.
+    ///
+    /// On success the file is committed, with the durability that `options.ack` requests. Dropping the future
+    /// never leaves a partial file visible.
+    ///
+    /// An object of a sealed bucket is encrypted first. That fails with `Denied` unless this client is a reader.
+    ///
+    /// Every chunk is sent. To skip chunks that the cluster already stores, use [`Client::put_seekable`].
+    ///
+    /// # Errors
+    ///
+    /// - [`ClientError::Local`]: reading failed.
+    /// - `OutOfBounds`: the chunk size is invalid, or the file has too many chunks.
+    /// - `NotFound`: the bucket or pool does not exist.
+    /// - `BadRequest`: several pools have the requested scheme, or the bucket is in another pool.
+    /// - `PreconditionFailed`, `Locked`, `QuotaExceeded`: `options.condition`, the bucket's retention or its
+    ///   quota forbids the write.
+    /// - `ClusterFull`, `DiskFull`: the cluster or the chunk's disks have no space.
+    /// - `TooFewReceipts`: too few disks stored a chunk within 40 seconds.
+    /// - `UploadFenced`: the upload outlasted the upload fence (one day by default), or the metadata was
+    ///   restored meanwhile. Retry the whole upload.
+    ///
+    /// An error from [`PutOptions::before_commit`] is returned unchanged.
+    ///
+    /// # Examples
+    ///
+    /// Creates an object, unless the name is taken:
+    ///
+    /// ```no_run
+    /// # use wmall_client_store as wmall_client;
+    /// use wmall_client::PutOptions;
+    /// use wmall_proto::rpc::Condition;
+    ///
+    /// # async fn example(client: wmall_client::Client) -> Result<(), Box<dyn std::error::Error>> {
+    /// let options = PutOptions {
+    ///     object: Some(("reports".parse()?, "hello.txt".parse()?)),
+    ///     condition: Condition::Absent,
+    ///     ..PutOptions::default()
+    /// };
+    /// let stored = client.put(&mut "Hello, world".as_bytes(), &options).await?;
+    /// println!("stored {} bytes as {}", stored.size, stored.id);
+    /// # Ok(()) }
+    /// ```
+    pub async fn put<R: AsyncRead + Unpin>(
+        &self,
+        reader: &mut R,
+        options: &PutOptions,
+    ) -> Result<PutSummary, ClientError> {
+        self.put_all(reader, options, self.new_upload()).await
+    }
+
+    fn new_upload(&self) -> UploadId {
+        UploadId::new(self.inner.map.now_ms(), wmall_base::random::bytes())
+    }
+
+    /// Uploads every chunk, without deduplication.
+    async fn put_all<R: AsyncRead + Unpin>(
+        &self,
+        reader: &mut R,
+        options: &PutOptions,
+        upload: UploadId,
+    ) -> Result<PutSummary, ClientError> {
+        match self.put_once(reader, options, upload, false).await? {
+            Put::Done(summary) => Ok(summary),
+            Put::NeedChunks => {
+                let reason =
+                    "the metadata was restored during the upload, so the uploaded chunks may be lost";
+                Err(RpcError::new(ErrorCode::UploadFenced, reason).hint("upload the file again").into())
+            }
+        }
+    }
+
+    /// Uploads a file like [`Client::put`], but skips chunks of 256 KiB or more that the cluster already
+    /// stores. That includes the chunks of an interrupted upload, until the upload fence (one day by default)
+    /// expires them, so calling this again resumes the upload.
+    ///
+    /// Reads from the current position. If a skipped chunk turns out to be missing at commit, seeks back and
+    /// sends everything. The input must not change meanwhile; the caller can check that in
+    /// [`PutOptions::before_commit`].
+    ///
+    /// # Errors
+    ///
+    /// As [`Client::put`]. [`ClientError::Local`] also covers a failed seek.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # use wmall_client_store as wmall_client;
+    /// use wmall_client::PutOptions;
+    ///
+    /// # async fn example(client: wmall_client::Client) -> Result<(), Box<dyn std::error::Error>> {
+    /// let mut file = tokio::fs::File::open("backup.tar").await?;
+    /// let stored = client.put_seekable(&mut file, &PutOptions::default()).await?;
+    /// println!("skipped {} of {} chunks", stored.known_chunks, stored.chunks);
+    /// # Ok(()) }
+    /// ```
+    pub async fn put_seekable<R: AsyncRead + AsyncSeek + Unpin>(
+        &self,
+        reader: &mut R,
+        options: &PutOptions,
+    ) -> Result<PutSummary, ClientError> {
+        let failed = |source| ClientError::Local { what: "reading the input", source };
+        let start = reader.stream_position().await.map_err(failed)?;
+        let upload = self.new_upload();
+        if let Put::Done(summary) = self.put_once(reader, options, upload, true).await? {
+            return Ok(summary);
+        }
+        reader.seek(std::io::SeekFrom::Start(start)).await.map_err(failed)?;
+        // Reuse the upload id, so that this pass's parts replace the earlier ones and count only once against
+        // quotas.
+        self.put_all(reader, options, upload).await
+    }
+
+    async fn put_once<R: AsyncRead + Unpin>(
+        &self,
+        reader: &mut R,
+        options: &PutOptions,
+        id: UploadId,
+        claims: bool,
+    ) -> Result<Put, ClientError> {
+        let chunk_size = check_chunk_size(options.chunk_size.unwrap_or(DEFAULT_CHUNK_SIZE))?;
+        self.inner.need_map().await?;
+        let place = match &options.object {
+            Some((bucket, _)) => Some(self.inner.place(bucket).await?),
+            None => None,
+        };
+        let pool = match (&place, &options.pool) {
+            (Some(place), None) if options.scheme.is_none() => place.pool,
+            (_, name) => self.inner.pool(name.as_ref(), options.scheme).await?.id,
+        };
+        let mut upload = Upload::new(self.inner.clone(), (id, pool), options, claims);
+        let mut chunker = Chunker::new(chunk_size);
+        let failed = |source| ClientError::Local { what: "reading the input", source };
+        if let Some(keys) = place.map(|place| place.keys()).transpose()?.flatten() {
+            let (mut sealer, mut buffer) = (keys.sealer()?, Vec::with_capacity(SEGMENT));
+            while reader.read_buf(&mut buffer).await.map_err(failed)? > 0 {
+                upload.append(&mut chunker, sealer.push(&buffer)?).await?;
+                // The buffer grows only for a large file.
+                let next = (2 * buffer.len()).min(MAX_SEALED_READ);
+                buffer.clear();
+                buffer.reserve_exact(next);
+            }
+            upload.content_size = Some(sealer.content_size());
+            upload.append(&mut chunker, sealer.finish()?).await?;
+        } else {
+            while reader.read_buf(&mut chunker.room()).await.map_err(failed)? > 0 {
+                if let Some(chunk) = chunker.take_full() {
+                    upload.send(chunk).await?;
+                }
+            }
+        }
+        let (last, size) = chunker.finish();
+        if let Some(chunk) = last {
+            upload.send_last(chunk).await?;
+        }
+        upload.finish(size, chunk_size, options).await
+    }
+}

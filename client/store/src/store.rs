@@ -1,0 +1,492 @@
+//! The store client: its connection to the cluster, and retries of calls to the metadata nodes.
+
+use std::borrow::Cow;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use tokio_util::task::AbortOnDropHandle;
+use wmall_proto::access_key::KeyId;
+use wmall_proto::clock::LONGEST_RETRY_MS;
+use wmall_proto::rpc::{MetadataRequest, Query, QueryReply, Request, Response};
+use wmall_proto::{ErrorCode, Pool, PoolId, PoolName, RequestId, Role, RpcError, Scheme, Topology};
+use wmall_transport::{Endpoint, Identity, Members, Refused, RenewBy, Renewal};
+
+use crate::bucket_cache::BucketCache;
+use crate::config::{CHAIN_ONLY, ClientConfig};
+use crate::error::ClientError;
+use crate::grants::Grants;
+use crate::map::TopologyCache;
+use crate::queues::Queues;
+use crate::running::Running;
+
+/// Maximum attempts to fetch the cluster map from the leader.
+const MAP_TRIES: usize = 5;
+
+/// Maximum time that opening a client waits for certificate renewal.
+const RENEWAL: Duration = Duration::from_secs(2);
+
+/// Maximum age of the cluster clock reading that a request id is based on. An older one is refreshed first.
+const MAX_CLOCK_READING_AGE: Duration = Duration::from_secs(5);
+
+/// Upper limit on retrying a command, whatever the configured timeout. The metadata nodes remember a
+/// command's response for this long.
+const LONGEST_RETRY: Duration = Duration::from_millis(LONGEST_RETRY_MS);
+
+/// A progress callback. It receives a running total: bytes, unless the call documents another unit.
+pub type Progress = Arc<dyn Fn(u64) + Send + Sync>;
+
+/// A request made this soon after a cluster map refresh shares its timeout with that refresh.
+const SHARED_TIMEOUT_WINDOW: Duration = Duration::from_secs(1);
+
+/// A client of the storage cluster. Clones are cheap and share their connections.
+///
+/// # Errors
+///
+/// Calls fail with a [`ClientError`]. Names such as `NotFound` in this documentation are the [`ErrorCode`]
+/// variants that [`ClientError::code`] returns. Any call that contacts the cluster can fail with the codes
+/// below; each call documents only its additional cases.
+///
+/// - `Unreachable`, `Timeout`: the nodes did not respond in time. Most calls retry until
+///   [`ClientConfig::timeout_ms`] has passed.
+/// - `NoQuorum`, `NotLeader`: the metadata nodes have no leader.
+/// - `Busy`, `ShuttingDown`: a node is overloaded or stopping. Try again later.
+/// - `Denied`: the client's certificate was rejected, or lacks the permission for the call.
+/// - `RequestExpired`: a write was delayed for so long that it can no longer be retried safely.
+/// - `Internal`: a bug, or a local failure on a node.
+///
+/// A write may have taken effect even though the call failed with `Unreachable`, `Timeout`, `NoQuorum`,
+/// `ShuttingDown` or `RequestExpired`.
+///
+/// # Permissions
+///
+/// An operator's certificate allows every call. A viewer's allows only reading the cluster's state, such as
+/// status, jobs, layout, events and redundancy grades, and opening dashboards. Any other user can read the
+/// cluster's status, pools and map, and otherwise needs scopes:
+///
+/// - `read` on a bucket to list and download its objects, also by id. While the cluster does not enforce read grants,
+///   `read` on any bucket allows downloading any file by id;
+/// - `write` on a bucket to upload, remove and restore its objects;
+/// - `admin` on a bucket to purge its objects, change its rules or remove it;
+/// - a scope on all buckets to list buckets (`read`), to upload, unpin or repin unnamed files (`write`), and
+///   to purge those or create buckets (`admin`).
+#[derive(Clone)]
+pub struct Client {
+    pub(crate) inner: Arc<ClientInner>,
+}
+
+pub(crate) struct ClientInner {
+    pub(crate) endpoint: Endpoint,
+    pub(crate) members: Arc<Members>,
+    pub(crate) map: Arc<TopologyCache>,
+    pub(crate) running: Arc<Running>,
+    /// Background tasks that renew the certificate and tick `running`.
+    tasks: Arc<[AbortOnDropHandle<()>; 2]>,
+    /// Set if a gateway acts for an access key, or with `Some(None)` for an anonymous caller.
+    pub(crate) acting_for: Option<Option<KeyId>>,
+    pub(crate) timeout: Duration,
+    pub(crate) queues: Queues,
+    pub(crate) grants: Grants,
+    /// The current wait for the metadata nodes, if any.
+    wait: Mutex<Option<Wait>>,
+    pub(crate) buckets: BucketCache,
+    /// Also holds the reader key, and the keyrings that this client has opened.
+    pub(crate) identity_dir: PathBuf,
+}
+
+/// A wait for the metadata nodes. A cluster map refresh and the request that follows it share one timeout, so
+/// that the whole call ends within the configured time.
+#[derive(Clone, Copy)]
+struct Wait {
+    since: Instant,
+    /// When the cluster map arrived, if the request has not followed yet.
+    map_at: Option<Instant>,
+}
+
+impl Wait {
+    fn since(since: Instant) -> Self {
+        Self { since, map_at: None }
+    }
+
+    /// Returns whether the cluster map arrived too long ago for the next request to share its timeout.
+    fn is_over(&self) -> bool {
+        self.map_at.is_some_and(|at| at.elapsed() >= SHARED_TIMEOUT_WINDOW)
+    }
+}
+
+/// Ends the wait when it is dropped. A cancelled call would otherwise leave its deadline to the next call.
+pub(crate) struct EndsWait<'a>(pub(crate) &'a ClientInner);
+
+impl Drop for EndsWait<'_> {
+    fn drop(&mut self) {
+        *self.0.waiting() = None;
+    }
+}
+
+impl Client {
+    /// Loads the client's certificate and key, binds a socket and fetches the cluster map. Must be called
+    /// within a Tokio runtime.
+    ///
+    /// # Errors
+    ///
+    /// As [`Client::open`]. Also `Unreachable` if no metadata node responds within the configured timeout,
+    /// and `Denied` if the cluster rejects the certificate.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # use wmall_client_store as wmall_client;
+    /// use std::path::Path;
+    /// use wmall_client::{Client, ClientConfig};
+    ///
+    /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
+    /// let config = ClientConfig::load(Path::new("client.toml"))?;
+    /// let client = Client::connect(&config).await?;
+    /// println!("{} pools", client.pools().await?.len());
+    /// client.close().await;
+    /// # Ok(()) }
+    /// ```
+    pub async fn connect(config: &ClientConfig) -> Result<Self, ClientError> {
+        let begun = Instant::now();
+        let store = Self::open(config).await?;
+        *store.inner.waiting() = Some(Wait::since(begun));
+        store.inner.refresh().await?;
+        Ok(store)
+    }
+
+    /// Like [`Client::connect`], but succeeds while the cluster is down. The first call that needs the
+    /// cluster map fetches it. While the cluster is down, each call fails after the configured timeout, and
+    /// the next call tries again.
+    ///
+    /// # Errors
+    ///
+    /// [`ClientError::Identity`] if the certificates or key cannot be loaded, [`ClientError::Bind`] if the
+    /// network endpoint cannot be created, `BadRequest` if `config` lists no metadata nodes.
+    pub async fn open(config: &ClientConfig) -> Result<Self, ClientError> {
+        if config.metadata.is_empty() {
+            return Err(RpcError::new(ErrorCode::BadRequest, CHAIN_ONLY).into());
+        }
+        let identity = Identity::load(&config.identity_dir)?;
+        let endpoint = Endpoint::client(&identity)?;
+        let members = Arc::new(Members::new(endpoint.clone(), &config.metadata));
+        let renewal = Renewal { folder: config.identity_dir.clone(), by: RenewBy::Members(members.clone()) };
+        if identity.peer().is_due(wmall_base::clock::now_ms()) {
+            let trying = renew(&renewal, &endpoint);
+            if tokio::time::timeout(RENEWAL, trying).await.is_err() {
+                tracing::warn!(
+                    name: "the_certificate_is_due_for_renewal_and_was_not_renewed_in_time",
+                    "the certificate is due for renewal, and the renewal timed out"
+                );
+            }
+        }
+        let renewal = tokio::spawn(renewal.run(endpoint.clone(), |_| {}));
+        let running = Arc::new(Running::new());
+        let looking = tokio::spawn({
+            let running = running.clone();
+            async move { running.keep_ticking().await }
+        });
+        let inner = Arc::new(ClientInner {
+            queues: Queues::new(),
+            tasks: Arc::new([renewal, looking].map(AbortOnDropHandle::new)),
+            acting_for: None,
+            grants: Grants::new(identity.peer().role),
+            running,
+            endpoint,
+            members,
+            map: Arc::new(TopologyCache::new()),
+            timeout: Duration::from_millis(config.timeout_ms),
+            wait: Mutex::default(),
+            buckets: BucketCache::default(),
+            identity_dir: config.identity_dir.clone(),
+        });
+        Ok(Self { inner })
+    }
+
+    /// Returns a client with the rights of an access key, or of an anonymous caller. It shares this client's
+    /// connections, and works only with a gateway's certificate.
+    pub fn acting_for(&self, key: Option<KeyId>) -> Self {
+        let ClientInner { endpoint, members, map, running, tasks, timeout, .. } = &*self.inner;
+        let inner = ClientInner {
+            endpoint: endpoint.clone(),
+            members: members.clone(),
+            map: map.clone(),
+            running: running.clone(),
+            tasks: tasks.clone(),
+            acting_for: Some(key),
+            grants: self.inner.grants.sibling(),
+            timeout: *timeout,
+            queues: Queues::new(),
+            wait: Mutex::default(),
+            buckets: BucketCache::default(),
+            identity_dir: self.inner.identity_dir.clone(),
+        };
+        Self { inner: Arc::new(inner) }
+    }
+
+    /// Closes the connections of this client and all its clones. Calls in progress fail.
+    pub async fn close(&self) {
+        self.inner.tasks[0].abort();
+        self.inner.endpoint.close().await;
+    }
+
+    /// Returns the cached cluster map, which may be stale. After [`Client::open`] it is empty until first
+    /// fetched.
+    pub fn topology(&self) -> Arc<Topology> {
+        self.inner.map.topology()
+    }
+
+    /// Fetches a cluster map that includes every change acknowledged before this call.
+    ///
+    /// # Errors
+    ///
+    /// `NoQuorum` if the metadata nodes have no leader, `Busy` if the leader keeps changing.
+    pub async fn current_topology(&self) -> Result<Arc<Topology>, ClientError> {
+        self.inner.refresh_from_leader().await?;
+        Ok(self.topology())
+    }
+}
+
+impl ClientInner {
+    /// Wraps a request in `ActFor` if this client acts for somebody else and the request depends on scopes. A lookup of
+    /// files also asks for their read grants.
+    pub(crate) fn wrap<'a>(&self, request: &'a Request) -> Cow<'a, Request> {
+        let wants_grants = self.grants.come_with(request);
+        let inner = match (self.acting_for, request) {
+            (Some(key), _) if !Role::Gateway.may_call(request.kind()) => {
+                MetadataRequest::ActFor { key, request: wmall_proto::codec::encode(request) }
+            }
+            (_, Request::Metadata(request)) if wants_grants => request.clone(),
+            _ => return Cow::Borrowed(request),
+        };
+        Cow::Owned(if wants_grants { Request::Granting(inner) } else { inner.into() })
+    }
+
+    fn waiting(&self) -> MutexGuard<'_, Option<Wait>> {
+        self.wait.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns when the current wait for the metadata nodes times out. Starts a wait if there is none.
+    pub(crate) fn deadline(&self) -> Instant {
+        let mut waiting = self.waiting();
+        let wait = waiting.filter(|wait| !wait.is_over()).unwrap_or_else(|| Wait::since(Instant::now()));
+        *waiting = Some(Wait::since(wait.since));
+        wait.since + self.timeout
+    }
+
+    /// Sends a request to the leader, retrying until the deadline.
+    pub(crate) async fn ask(&self, request: MetadataRequest) -> Result<Response, RpcError> {
+        let (request, ends_wait) = (Request::from(request), EndsWait(self));
+        let answer = loop {
+            let begun = self.running.now();
+            let answer = self.members.call_until(&self.wrap(&request), self.deadline()).await;
+            // If this process was suspended, the failure says nothing about the nodes, so retry. Every
+            // request is safe to repeat.
+            let failed = answer.as_ref().is_err_and(|e| e.code.is_transient());
+            if !failed || self.running.stopped_since(begun).is_none() {
+                break answer;
+            }
+            *self.waiting() = None;
+        };
+        // Any member can serve the cluster map, so getting it does not show that there is a leader, and its
+        // time counts against the next request. Any other response, or an error, ends the wait.
+        let is_map = matches!(request, Request::Metadata(MetadataRequest::GetTopology { .. }));
+        let map_at = (answer.is_ok() && is_map).then(Instant::now);
+        let continued = self.waiting().filter(|_| map_at.is_some()).map(|wait| Wait { map_at, ..wait });
+        drop(ends_wait);
+        *self.waiting() = continued;
+        self.grants.receive(answer?)
+    }
+
+    /// Sends a command to the leader, retrying until the deadline. All attempts share one request id, so a
+    /// command whose response was lost returns the same response again. The id carries the cluster's time,
+    /// which is refreshed first if the last reading is old.
+    pub(crate) async fn command(
+        self: &Arc<Self>,
+        request: impl FnOnce(RequestId) -> MetadataRequest,
+    ) -> Result<Response, RpcError> {
+        let mut request = Request::from(request(self.new_request().await?));
+        match self.command_once(&request).await {
+            // The clock reading came from a lagging member. No attempt can have taken effect, so a new id is
+            // safe.
+            Err(Refused { error, may_have_effect: false }) if error.code == ErrorCode::RequestExpired => {
+                renumber(&mut request, self.new_request().await?);
+                self.command_once(&request).await
+            }
+            answer => answer,
+        }
+        .map_err(|refused| refused.error)
+    }
+
+    async fn new_request(&self) -> Result<RequestId, RpcError> {
+        if !self.map.has_clock_reading_within(MAX_CLOCK_READING_AGE) {
+            // The refresh and the command share one timeout. If the refresh fails, the command would fail
+            // too.
+            self.refresh().await?;
+        }
+        Ok(RequestId::new(self.map.now_ms(), wmall_base::random::bytes()))
+    }
+
+    async fn command_once(self: &Arc<Self>, request: &Request) -> Result<Response, Refused> {
+        let deadline = self.deadline().min(Instant::now() + LONGEST_RETRY);
+        let _ends_wait = EndsWait(self);
+        self.write_until(request, deadline).await.inspect_err(|Refused { error, .. }| {
+            // This machine may have been asleep, which stops its monotonic clock.
+            if error.code == ErrorCode::RequestExpired {
+                self.map.forget_time();
+            }
+        })
+    }
+
+    /// Performs a linearizable read, which sees every write acknowledged before it.
+    pub(crate) async fn read(&self, query: Query) -> Result<QueryReply, RpcError> {
+        match self.ask(MetadataRequest::Read { linearizable: true, query }).await? {
+            Response::Read(reply) => Ok(reply),
+            _ => Err(unexpected()),
+        }
+    }
+
+    /// Reads possibly stale state from any member. Use only for data that is verified afterwards.
+    pub(crate) async fn read_stale(&self, query: Query) -> Result<QueryReply, RpcError> {
+        let request = MetadataRequest::Read { linearizable: false, query }.into();
+        let left = self.deadline().saturating_duration_since(Instant::now());
+        let _ends_wait = EndsWait(self);
+        match self.grants.receive(self.members.call_any(&self.wrap(&request), left).await?)? {
+            Response::Read(reply) => Ok(reply),
+            _ => Err(unexpected()),
+        }
+    }
+
+    /// Fetches the cluster map if none is cached.
+    pub(crate) async fn need_map(&self) -> Result<(), RpcError> {
+        if self.map.topology().version == 0 { self.refresh().await } else { Ok(()) }
+    }
+
+    /// Fetches a cluster map that includes every acknowledged change. Only such a map proves that a pool does
+    /// not exist.
+    pub(crate) async fn refresh_from_leader(&self) -> Result<(), RpcError> {
+        // Only the leader serves `Status`, and only after applying all committed entries. The next call goes
+        // to the member that responded last, which is that leader unless another call or an election
+        // intervenes.
+        for _ in 0..MAP_TRIES {
+            self.ask(MetadataRequest::Status).await?;
+            if self.read_map().await? {
+                return Ok(());
+            }
+        }
+        Err(RpcError::new(ErrorCode::Busy, "the metadata leader keeps changing").hint("try again"))
+    }
+
+    /// Refreshes the cluster map if it lacks `pool`. The cached map may predate a pool that a bucket or file
+    /// refers to.
+    pub(crate) async fn need_pool(&self, pool: PoolId) -> Result<(), RpcError> {
+        let is_missing = || !self.map.topology().pools.contains_key(&pool);
+        if is_missing() {
+            self.refresh().await?;
+        }
+        if is_missing() { self.refresh_from_leader().await } else { Ok(()) }
+    }
+
+    /// Fetches the cluster map if it has changed. Any member may respond, even a lagging one. The leader also
+    /// reports which nodes are unresponsive.
+    pub(crate) async fn refresh(&self) -> Result<(), RpcError> {
+        self.read_map().await.map(drop)
+    }
+
+    /// Fetches the cluster map, and returns whether the response came from the leader.
+    async fn read_map(&self) -> Result<bool, RpcError> {
+        let known = self.map.topology().version;
+        match self.ask(MetadataRequest::GetTopology { known }).await? {
+            Response::Topology(reply) => {
+                let is_of_leader = reply.suspects.is_some();
+                self.map.update(reply)?;
+                let topology = self.map.topology();
+                self.endpoint.set_revoked(&topology.revoked);
+                self.members.learn(&topology.members);
+                self.members.compare_seeds(&topology.members);
+                Ok(is_of_leader)
+            }
+            _ => Err(unexpected()),
+        }
+    }
+
+    /// Finds a pool by name or scheme. If neither is given, returns the oldest pool.
+    pub(crate) async fn pool(
+        &self,
+        name: Option<&PoolName>,
+        scheme: Option<Scheme>,
+    ) -> Result<Pool, RpcError> {
+        if let Ok(Some(pool)) = choose_pool(&self.map.topology(), name, scheme) {
+            return Ok(pool);
+        }
+        self.refresh_from_leader().await?;
+        choose_pool(&self.map.topology(), name, scheme)?.ok_or_else(|| match (name, scheme) {
+            (Some(name), _) => {
+                RpcError::not_found(format!("pool named {name}")).hint("list the pools with `wmall pool ls`")
+            }
+            (None, Some(scheme)) => {
+                let name = scheme.to_string().replace([':', '+'], "-");
+                RpcError::not_found(format!("pool with the scheme {scheme}"))
+                    .hint(format!("create one with `wmall pool create {name} --scheme {scheme}`"))
+            }
+            (None, None) => {
+                RpcError::not_found("pool yet").hint("create one with `wmall pool create 3x --scheme 3x`")
+            }
+        })
+    }
+}
+
+/// Makes one attempt to renew a certificate that is due. Failure is only logged, because the certificate is
+/// still valid for a while.
+async fn renew(renewal: &Renewal, endpoint: &Endpoint) {
+    match renewal.renew().await {
+        Ok(identity) => {
+            if let Err(error) = endpoint.renew(&identity) {
+                tracing::warn!(
+                    name: "the_new_certificate_can_t_be_shown",
+                    %error,
+                    "cannot switch to the renewed certificate"
+                );
+            }
+        }
+        Err(error) => tracing::warn!(%error, "the certificate is due for renewal and could not be renewed"),
+    }
+}
+
+/// Returns the pool that matches `name` and `scheme`, or the oldest pool if neither is given.
+fn choose_pool(
+    topology: &Topology,
+    name: Option<&PoolName>,
+    scheme: Option<Scheme>,
+) -> Result<Option<Pool>, RpcError> {
+    let fits = |pool: &&Pool| {
+        name.is_none_or(|name| pool.name == *name) && scheme.is_none_or(|scheme| pool.scheme == scheme)
+    };
+    let mut pools = topology.pools.values().map(|t| &t.pool).filter(fits);
+    match (pools.next(), pools.next()) {
+        (None, _) => Ok(None),
+        (Some(only), None) => Ok(Some(only.clone())),
+        (Some(first), Some(_)) if name.is_none() && scheme.is_none() => Ok(Some(first.clone())),
+        (Some(_), Some(_)) => {
+            let which = scheme.map_or(String::new(), |scheme| format!(" with the scheme {scheme}"));
+            Err(RpcError::new(ErrorCode::BadRequest, format!("there are several pools{which}"))
+                .hint("choose one with --pool; list them with `wmall pool ls`"))
+        }
+    }
+}
+
+pub(crate) fn unexpected() -> RpcError {
+    RpcError::internal("the response type does not match the request")
+}
+
+/// Replaces a command's request id.
+fn renumber(request: &mut Request, id: RequestId) {
+    if let Request::Metadata(
+        MetadataRequest::Commit { request, .. }
+        | MetadataRequest::Store { request, .. }
+        | MetadataRequest::Name { request, .. }
+        | MetadataRequest::Administer { request, .. },
+    ) = request
+    {
+        *request = id;
+    }
+}

@@ -1,0 +1,355 @@
+//! Implements `wmall verify`: checks the manifest against the file id, the disks' attestations against their
+//! keys, and the stored bytes against their hashes.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use schemars::JsonSchema;
+use serde::Serialize;
+use tokio::task::JoinSet;
+use wmall_manifest::Manifest;
+use wmall_proto::attestation::Attestation;
+use wmall_proto::chunk::{ChunkView, PieceState};
+use wmall_proto::grade::GradeCounts;
+use wmall_proto::rpc::{AttestRequest, DataRequest, Query, QueryReply, Response};
+use wmall_proto::{ChunkId, DiskId, ErrorCode, FileId, NodeName, PoolId, RpcError, Topology};
+
+use crate::error::ClientError;
+use crate::get::{Source, Wanted};
+use crate::grants::{Origin, showing};
+use crate::map::SlotTarget;
+use crate::store::{Client, ClientInner, Progress, unexpected};
+
+/// Number of chunks verified concurrently.
+const PARALLEL: usize = 4;
+/// Timeout for a disk to sign an attestation.
+const ATTEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// Maximum number of times to recheck a chunk whose pieces moved during verification.
+const MAX_MOVES: usize = 4;
+/// Maximum number of problems listed in a report. The counters include all problems.
+const MAX_TROUBLES: usize = 100;
+
+/// The result of verifying a file. A piece is one replica or shard of a chunk.
+#[derive(Debug, Clone, Default, Serialize, JsonSchema)]
+pub struct VerifyReport {
+    /// Id of the file.
+    pub file: Option<FileId>,
+    /// Number of chunks checked, including those that store the file's manifest.
+    pub chunks: u64,
+    /// Number of chunks in each redundancy grade.
+    pub grades: GradeCounts,
+    /// Number of pieces whose disks confirmed them with a fresh, valid signature.
+    pub pieces_attested: u64,
+    /// Number of pieces that were read and matched their hash.
+    pub pieces_good: u64,
+    /// Number of pieces that the metadata lists as healthy, but that are corrupt, missing or unreadable.
+    pub pieces_bad: u64,
+    /// Number of pieces that could not be checked because their node rejected the request or did not respond.
+    pub pieces_unasked: u64,
+    /// Number of pieces that the metadata already lists as missing or as on an unresponsive node.
+    pub pieces_absent: u64,
+    /// Number of chunks that could not be read from their pieces.
+    pub unreadable: u64,
+    /// The first 100 problems found.
+    pub troubles: Vec<VerifyTrouble>,
+    /// Number of further problems that are not listed.
+    pub troubles_unlisted: u64,
+}
+
+/// A problem found while verifying a file.
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+pub struct VerifyTrouble {
+    /// Id of the affected chunk.
+    pub chunk: ChunkId,
+    /// The affected node, if the problem concerns a single piece.
+    pub node: Option<NodeName>,
+    /// Description of the problem.
+    pub what: String,
+}
+
+impl VerifyReport {
+    /// Returns whether every chunk was readable and no supposedly healthy piece is bad.
+    pub fn is_good(&self) -> bool {
+        self.unreadable == 0 && self.pieces_bad == 0
+    }
+
+    /// Returns whether every supposedly healthy piece could be checked.
+    pub fn is_complete(&self) -> bool {
+        self.pieces_unasked == 0
+    }
+
+    /// Counts a piece as unchecked or bad, depending on the error that checking it returned.
+    fn count(&mut self, error: &RpcError) {
+        match is_node_error(error.code) {
+            true => self.pieces_unasked += 1,
+            false => self.pieces_bad += 1,
+        }
+    }
+
+    fn add(&mut self, other: Self) {
+        self.chunks += other.chunks;
+        self.grades += other.grades;
+        self.pieces_attested += other.pieces_attested;
+        self.pieces_good += other.pieces_good;
+        self.pieces_bad += other.pieces_bad;
+        self.pieces_unasked += other.pieces_unasked;
+        self.pieces_absent += other.pieces_absent;
+        self.unreadable += other.unreadable;
+        self.troubles.extend(other.troubles);
+        let surplus = self.troubles.len().saturating_sub(MAX_TROUBLES) as u64;
+        self.troubles_unlisted += other.troubles_unlisted + surplus;
+        self.troubles.truncate(MAX_TROUBLES);
+    }
+}
+
+impl Client {
+    /// Verifies a stored file: checks its manifest against its id, collects a signed attestation from each
+    /// disk that should hold a piece, and reads enough pieces to verify each chunk. With `deep`, reads every
+    /// piece. `progress` receives the number of chunks checked.
+    ///
+    /// # Errors
+    ///
+    /// As [`Client::manifest`]. Damaged or missing pieces are not errors: see [`VerifyReport::is_good`] and
+    /// [`VerifyReport::is_complete`].
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # use wmall_client_store as wmall_client;
+    /// use wmall_client::Source;
+    ///
+    /// # async fn example(client: wmall_client::Client) -> Result<(), Box<dyn std::error::Error>> {
+    /// let source = Source::Object("reports".parse()?, "2026/q1.pdf".parse()?);
+    /// let report = client.verify(&source, true, None).await?;
+    /// for trouble in &report.troubles {
+    ///     eprintln!("chunk {}: {}", trouble.chunk, trouble.what);
+    /// }
+    /// # Ok(()) }
+    /// ```
+    pub async fn verify(
+        &self,
+        source: &Source,
+        deep: bool,
+        progress: Option<Progress>,
+    ) -> Result<VerifyReport, ClientError> {
+        let (manifest, pool) = self.manifest(source).await?;
+        let mut report = VerifyReport { file: Some(manifest.id()), ..VerifyReport::default() };
+        let mut running = JoinSet::new();
+        let mut waiting = all_chunks(&manifest);
+        loop {
+            while running.len() < PARALLEL
+                && let Some((chunk, length)) = waiting.next()
+            {
+                let store = self.inner.clone();
+                running.spawn(async move { store.verify_chunk(pool, chunk, length, deep).await });
+            }
+            let Some(joined) = running.join_next().await else { return Ok(report) };
+            report.add(joined.map_err(RpcError::internal)??);
+            if let Some(progress) = &progress {
+                progress(report.chunks);
+            }
+        }
+    }
+}
+
+/// Returns the id and length of each chunk of a file, followed by those of its manifest blocks, which are
+/// stored like any other chunk.
+pub(crate) fn all_chunks(manifest: &Manifest) -> impl Iterator<Item = ((ChunkId, Origin), u32)> {
+    let chunks = manifest.chunks().iter().enumerate().map(|(i, &chunk)| (chunk, manifest.chunk_length(i)));
+    let blocks = manifest.blocks().into_iter().map(|block| (ChunkId::of(&block), block.len() as u32));
+    let file = manifest.id();
+    chunks
+        .chain(blocks)
+        .zip(0..)
+        .map(move |((chunk, length), number)| ((chunk, Origin { file, number }), length))
+}
+
+impl ClientInner {
+    /// Verifies a chunk. If there was a problem and the pieces have moved meanwhile, repeats at their new
+    /// location.
+    async fn verify_chunk(
+        self: Arc<Self>,
+        pool: PoolId,
+        (chunk, origin): (ChunkId, Origin),
+        length: u32,
+        deep: bool,
+    ) -> Result<VerifyReport, RpcError> {
+        let mut view = self.chunk_view(pool, chunk).await?;
+        for _ in 0..MAX_MOVES {
+            let seen = self.map.topology().row_of(pool, &chunk).map(|(_, row)| row.version);
+            let report = self.verify_chunk_once(&view, pool, (chunk, origin), length, deep).await?;
+            if report.is_good() && report.is_complete() {
+                return Ok(report);
+            }
+            self.refresh().await?;
+            let now = self.chunk_view(pool, chunk).await?;
+            if seen == Some(now.row_version) && now.pieces == view.pieces {
+                return Ok(report);
+            }
+            view = now;
+        }
+        self.verify_chunk_once(&view, pool, (chunk, origin), length, deep).await
+    }
+
+    async fn verify_chunk_once(
+        self: &Arc<Self>,
+        view: &ChunkView,
+        pool: PoolId,
+        (chunk, origin): (ChunkId, Origin),
+        length: u32,
+        deep: bool,
+    ) -> Result<VerifyReport, RpcError> {
+        let mut report = VerifyReport { chunks: 1, ..VerifyReport::default() };
+        report.grades.add(view.grade, 1);
+        let trouble = |node, what: String| VerifyTrouble { chunk, node, what };
+        for piece in view.pieces.iter().filter(|p| p.state != PieceState::Live) {
+            report.pieces_absent += 1;
+            let what = format!("slot {} is {}", piece.slot, state_word(piece.state));
+            report.troubles.push(trouble(Some(piece.node.clone()), what));
+        }
+        let topology = self.map.topology();
+        let unknown = || RpcError::not_found(format!("pool number {} in this client's cluster map", pool.0));
+        let (_, row) = topology.row_of(pool, &chunk).ok_or_else(unknown)?;
+        let scheme = topology.pools.get(&pool).ok_or_else(unknown)?.pool.scheme;
+        let piece_length = scheme.piece_length(length);
+        let wanted = |slot: u8| {
+            // A shard without a recorded digest is compared with zeros, so it always fails.
+            let digest = Some(view.digests.get(usize::from(slot)).copied().unwrap_or_default());
+            if scheme.is_striped() {
+                Wanted { pool, chunk, slot: Some(slot), length: piece_length, digest, origin }
+            } else {
+                Wanted::copy(pool, (chunk, origin), length)
+            }
+        };
+        let live = |disk: DiskId| view.pieces.iter().any(|p| p.disk == disk && p.state == PieceState::Live);
+        for slot in self.map.places(&topology, row, usize::from(chunk.0[31])) {
+            if live(slot.disk) {
+                match self.attested(&topology, &slot, pool, (chunk, origin), piece_length).await {
+                    Ok(()) => report.pieces_attested += 1,
+                    Err(error) => {
+                        report.count(&error);
+                        report.troubles.push(trouble(Some(slot.target.node.clone()), error.to_string()));
+                        continue;
+                    }
+                }
+            }
+            if (deep && !live(slot.disk)) || (!deep && report.pieces_good >= scheme.needed() as u64) {
+                continue;
+            }
+            match self.read_slot(&slot, wanted(slot.slot)).await {
+                Ok(_) => {
+                    report.pieces_good += 1;
+                }
+                Err(error) if live(slot.disk) => {
+                    report.count(&error);
+                    report.troubles.push(trouble(Some(slot.target.node.clone()), error.to_string()));
+                }
+                Err(_) => {}
+            }
+        }
+        // Valid shards only match their committed digests. Fetch the chunk to prove that they decode to it.
+        let proven = report.pieces_good >= scheme.needed() as u64 && !scheme.is_striped();
+        let readable = proven || self.fetch_chunk(pool, (chunk, origin), length).await.is_ok();
+        if !readable {
+            report.unreadable = 1;
+            report.troubles.push(trouble(None, "too few pieces are readable to recover the chunk".into()));
+        }
+        Ok(report)
+    }
+
+    /// Requests a signed attestation that a slot's disk holds the piece, and verifies it with the disk's key
+    /// from the cluster map.
+    pub(crate) async fn attested(
+        &self,
+        topology: &Topology,
+        slot: &SlotTarget,
+        pool: PoolId,
+        (chunk, origin): (ChunkId, Origin),
+        length: u32,
+    ) -> Result<(), RpcError> {
+        let nonce = wmall_base::random::bytes();
+        let request = AttestRequest { disk: slot.disk, slot: slot.slot, pool, chunk, nonce };
+        let attest = |pass| {
+            let request = showing(pass, DataRequest::Attest(request.clone()));
+            async move { self.endpoint.call(&slot.target, &request, ATTEST_TIMEOUT).await }
+        };
+        let signed = match self.with_pass(origin, attest).await? {
+            Response::Attested(signed) => signed,
+            _ => return Err(unexpected()),
+        };
+        let disk = topology.disks.get(&slot.disk);
+        let disk = disk.ok_or_else(|| RpcError::internal("the slot's disk is not in the cluster map"))?;
+        let expected = Attestation {
+            disk: disk.id,
+            incarnation: disk.incarnation,
+            nonce,
+            pool,
+            chunk,
+            slot: slot.slot,
+            length,
+        };
+        let cluster = self.endpoint.peer().cluster;
+        let right = signed.attestation == expected && signed.verify(&cluster, &disk.public_key).is_ok();
+        let wrong =
+            || RpcError::new(ErrorCode::BadReceipt, format!("{} returned an invalid attestation", disk.id));
+        if right { Ok(()) } else { Err(wrong()) }
+    }
+
+    async fn chunk_view(&self, pool: PoolId, chunk: ChunkId) -> Result<ChunkView, RpcError> {
+        match self.read(Query::Chunk(chunk)).await? {
+            QueryReply::Chunk(views) => {
+                let missing = || RpcError::not_found(format!("chunk {chunk} in pool number {}", pool.0));
+                views.into_iter().find(|v| v.pool == pool).ok_or_else(missing)
+            }
+            _ => Err(unexpected()),
+        }
+    }
+}
+
+/// Returns whether an error concerns the node (its clock, its load or the network) rather than the piece.
+fn is_node_error(code: ErrorCode) -> bool {
+    code.is_transient() || code == ErrorCode::Denied
+}
+
+fn state_word(state: PieceState) -> &'static str {
+    match state {
+        PieceState::Live => "live",
+        PieceState::Suspect => "on an unresponsive node",
+        PieceState::Missing => "missing",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_that_can_not_be_asked_says_nothing_of_its_pieces() {
+        let mut report = VerifyReport::default();
+        for code in [ErrorCode::Denied, ErrorCode::Timeout, ErrorCode::Unreachable, ErrorCode::Busy] {
+            report.count(&RpcError::new(code, "no"));
+        }
+        assert_eq!((report.pieces_unasked, report.pieces_bad), (4, 0));
+        assert!(report.is_good() && !report.is_complete());
+        for code in [
+            ErrorCode::NotFound,
+            ErrorCode::HashMismatch,
+            ErrorCode::Corrupt,
+            ErrorCode::DiskFailed,
+            ErrorCode::BadReceipt,
+        ] {
+            report.count(&RpcError::new(code, "no"));
+        }
+        assert_eq!((report.pieces_unasked, report.pieces_bad), (4, 5));
+        assert!(!report.is_good());
+    }
+
+    #[test]
+    fn a_report_says_how_many_troubles_it_leaves_out() {
+        let trouble = VerifyTrouble { chunk: ChunkId([0; 32]), node: None, what: "bad".into() };
+        let part = VerifyReport { troubles: vec![trouble; 60], ..VerifyReport::default() };
+        let mut report = VerifyReport::default();
+        (0..3).for_each(|_| report.add(part.clone()));
+        assert_eq!((report.troubles.len(), report.troubles_unlisted), (MAX_TROUBLES, 80));
+    }
+}

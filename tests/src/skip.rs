@@ -1,0 +1,18 @@
+//! Reports tests that cannot run on this machine. `tests/run.sh` lists them as skipped instead of passed.
+
+use std::io::Write;
+
+/// Returns `can_run`. If it is false, reports that the calling test, or a part of it, is skipped.
+pub fn unless(can_run: bool, reason: &str) -> bool {
+    if !can_run {
+        // Unlike `eprintln!`, this is not hidden by the test harness.
+        std::io::stderr().write_all(format!("\nSKIPPED: {reason}\n").as_bytes()).unwrap();
+    }
+    can_run
+}
+
+/// Returns the variable that names a test's real data, or reports the test as skipped.
+pub fn real_data(variable: &str) -> Option<String> {
+    let path = std::env::var(variable).unwrap_or_default();
+    unless(!path.is_empty(), &format!("{variable} names no real data; see docs/testing.md")).then_some(path)
+}

@@ -1,0 +1,93 @@
+//! Opens the kinds of data that release 0.2.0 added. `tests/releases/v0_2_0/record.sh` shows how they were written.
+
+use wmall_tests::s3::S3;
+
+use super::*;
+use crate::chain::assets::{User, assert_says};
+use crate::chain::till::{Connector, card};
+
+fn read_attributes_and_complete_the_upload(cluster: &Cluster) {
+    let s3 = S3::of(cluster, "gateway-1");
+    let page = s3.call("GET /web/page").is(200);
+    let headers = ["content-type", "cache-control", "x-amz-meta-height"].map(|name| page.header(name));
+    assert_eq!(headers, ["text/csv", "max-age=60", "17"]);
+    assert_eq!(page.body, numbers(3000));
+
+    let upload = format!("/web/parts?uploadId={}", saved_text(cluster, "upload.id"));
+    s3.complete(&upload, &s3.call(&format!("GET {upload}")).is(200).all("ETag")).is(200);
+    let whole = s3.call("GET /web/parts").is(200);
+    assert_eq!(whole.header("content-type"), "text/plain");
+    assert_eq!(whole.body, numbers(3000));
+}
+
+fn read_and_extend_private_data(cluster: &Cluster) {
+    cluster.run(&["seal", "rotate", "sealed"]);
+    cluster.put(&saved(cluster, "content"), &["sealed/new"]);
+    for (name, last) in [("sealed/first", 100), ("sealed/订单", 200), ("sealed/new", 3000)] {
+        cluster.assert_content(name, &numbers(last));
+    }
+
+    let bank = saved(cluster, "bank.key");
+    let genesis = cluster.path("net/genesis");
+    for command in [
+        format!("private get invoices {} --key {bank}", saved_text(cluster, "record.id")),
+        format!("private verify {} --genesis {genesis}", saved(cluster, "disclosure")),
+    ] {
+        let out = cluster.path("record");
+        cluster.run(&words(&format!("{command} -O {out}")));
+        assert_eq!(fs::read(&out).unwrap(), numbers(300));
+        fs::remove_file(out).unwrap();
+    }
+    assert_says(&cluster.run(&["hidden", "balance", "--key", &bank]), "12.50");
+    cluster.run(&["--timeout", "120s", "hidden", "unshield", "--amount", "10", "--key", &bank]);
+}
+
+/// The wiped validator has to decrypt the archive that the release wrote.
+fn rebuild_and_extend_the_channel(cluster: &Cluster) {
+    let config = cluster.path("net/channels/channel-1.toml");
+    let channel = |command: &str| {
+        let output = wmall(&words(&format!("--config {config} --timeout 120s -o json {command}")));
+        serde_json::from_slice(&output.stdout).unwrap_or(Value::Null)
+    };
+    cluster.devnet("kill", "channel-1-validator-1", &[]);
+    cluster.devnet("start", "channel-1-validator-1", &["--wipe"]);
+    wait_until("the archive is replayed", LONG, || {
+        let log = fs::read_to_string(cluster.path("net/logs/channel-1-validator-1.log")).unwrap();
+        log.contains("replayed blocks from the archive")
+    });
+    let bank = saved(cluster, "bank.key");
+    channel(&format!("chain transfer {} 1 --key {bank}", saved_text(cluster, "payee.account")));
+    wait_until("the transfer is final", LONG, || {
+        channel(&format!("chain account {bank}"))["holdings"][0]["balance"] == 3 * 7 - 1
+    });
+}
+
+fn unlock_the_keystore(cluster: &Cluster) {
+    let key =
+        wmall_chain_api::KeyFile::unseal(saved(cluster, "wallet.keystore").as_ref(), "fixture passphrase");
+    let account = cluster.json(&["chain", "account", &key.unwrap().account().address()]);
+    assert_eq!(account["holdings"][0]["balance"], 4321);
+}
+
+fn drain_the_connector_queue(cluster: &Cluster) {
+    let shop = User::of_devnet(cluster, "merchant-1");
+    assert_eq!(card(cluster, &shop, "7"), (0, 0));
+    let _connector = Connector::start(cluster, &shop);
+    wait_until("both queued sales are recorded", LONG, || card(cluster, &shop, "7") == (5 + 3, 0));
+}
+
+#[test]
+fn a_cluster_of_0_2_0_is_read_upgraded_extended_and_restored() {
+    let Restored { cluster, .. } = &Restored::start("v0_2_0");
+    read_and_extend_the_store(cluster);
+    read_and_extend_the_chain(cluster);
+    wait_for_protocol(cluster, 3);
+    finalize(cluster);
+    (4..=NEWEST_PROTOCOL).for_each(|protocol| upgrade_to(cluster, protocol));
+    read_attributes_and_complete_the_upload(cluster);
+    read_and_extend_private_data(cluster);
+    unlock_the_keystore(cluster);
+    drain_the_connector_queue(cluster);
+    rebuild_and_extend_the_channel(cluster);
+    restore_the_backup(cluster);
+}
