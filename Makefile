@@ -10,8 +10,9 @@ export AWS_LC_SYS_NO_JITTER_ENTROPY := 1
 
 export CARGO ?= cargo
 PROFILE := --profile ci
-# The crates as they are released. The others enable features for tests.
-RELEASED := --workspace --exclude wmall-tests --exclude wmall-benches --exclude wmall-rbft-sim --exclude wmall-codegen
+# These crates enable features for tests in the others.
+UNRELEASED := wmall-tests wmall-benches wmall-rbft-sim wmall-codegen
+RELEASED := --workspace $(addprefix --exclude ,$(UNRELEASED))
 BIN     := $(CURDIR)/target/ci/wmall
 RELEASE := $(CURDIR)/target/release/wmall
 DENY    := 0.20.2
@@ -94,6 +95,9 @@ check: check-rust check-scripts compat ## Check formatting, lints, types, rustdo
 check-rust:
 	$(CARGO) fmt --all --check
 	$(CARGO) clippy $(PROFILE) --workspace --all-targets -- -D warnings
+	@# The links of the crates that `docs` leaves out. With the variables of `cargo clippy`, rustdoc reuses its work.
+	RUSTC_WORKSPACE_WRAPPER=$$(rustc --print sysroot)/bin/clippy-driver CLIPPY_ARGS=-D__CLIPPY_HACKERY__warnings__CLIPPY_HACKERY__ \
+	  RUSTDOCFLAGS="-D warnings" $(CARGO) doc $(PROFILE) --no-deps -p wmall-cli $(addprefix -p ,$(UNRELEASED))
 
 check-scripts: sdk-tools
 	$(TOOLS)/python/bin/ruff check --no-cache tests/s3 tests/sdk tests/retail tests/compat tests/releases client/python
@@ -104,7 +108,7 @@ check-scripts: sdk-tools
 docs: # Check the code without the features for tests. Rustdoc reuses that work, checks its links, and writes JSON.
 	$(CARGO) check $(PROFILE) $(RELEASED) --color never 2>&1 | awk '{ print } /^warning: .* generated / { found = 1 } END { exit found }'
 	rm -f target/doc/*.json
-	RUSTDOC=$(CURDIR)/tests/compat/rustdoc.sh RUSTDOCFLAGS="-D warnings" $(CARGO) doc $(PROFILE) $(RELEASED) --no-deps --quiet
+	RUSTDOC=$(CURDIR)/tests/compat/rustdoc.sh RUSTDOCFLAGS="-D warnings" $(CARGO) doc $(PROFILE) $(RELEASED) --lib --no-deps --quiet
 
 compat: docs ## Compare the public Rust API with the last release
 	python3 -B tests/compat/api.py target/doc tests/releases/$(LAST_DIR)
@@ -212,7 +216,7 @@ sdk-tools: # Install what builds and checks the Python and TypeScript SDKs
 	  && $(TOOLS)/python/bin/pip install -q -r tests/sdk/requirements.txt && cp tests/sdk/requirements.txt $(TOOLS)/python/; }
 	@cd client/js && { test node_modules -nt package-lock.json || npm ci --silent --no-audit --no-fund; }
 
-test-tools: tools sdk-tools # Install the additional tools for `test-all` and `soak`
+test-tools: tools sdk-tools ## Install the additional tools for `test-all` and `soak`
 	@$(NEED); need promtool prometheus; need amtool prometheus-alertmanager; \
 	need systemd-analyze systemd; need chromium chromium; need curl curl; need openssl openssl; \
 	need rclone rclone; need restic restic; need aria2c aria2; \

@@ -6,14 +6,16 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 repository=$PWD
 out=$PWD/target/older/$1${PROFILE:+-$PROFILE}
-if [ -x "$out/wmall" ]; then exit; fi
+is_built() { [ "$out/wmall" -nt tests/releases/v0_2_0/program.rs ]; }
+if is_built; then exit; fi
 # Concurrent tests may need the same release.
 exec 9<tests/older.sh
 flock 9
-if [ -x "$out/wmall" ]; then exit; fi
-if ! git cat-file -e "$1^{commit}" 2>/dev/null; then
-  echo "SKIPPED: this checkout lacks commit $1; try \`git fetch --unshallow\`" >&2
-  exit
+if is_built; then exit; fi
+if ! problem=$(git cat-file -e "$1^{commit}" 2>&1); then
+  echo "SKIPPED: building $1 needs the whole Git history: $problem" >&2
+  # A test can be skipped, but a benchmark cannot.
+  if [ -z "${PROFILE:-}" ]; then exit 0; else exit 1; fi
 fi
 rm -rf "$out"
 mkdir -p "$out/source"

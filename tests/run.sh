@@ -6,7 +6,7 @@
 # WMALL_SHARE=I/N selects every Nth test of `soak`, from the Ith on. WMALL_BIN replaces the program under test.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+target=$PWD/target
 export tiers=${1:?usage: tests/run.sh TIER[,TIER...] [PATTERN]} pattern=${2:-}
 export logs=${WMALL_LOGS:-$target/test-logs/${tiers//,/+}} WMALL_BIN=${WMALL_BIN:-$target/ci/wmall}
 awk 'BEGIN { exit ("" ~ ENVIRON["pattern"]) > 1 }' || { echo "'$pattern' is not a regular expression" >&2; exit 2; }
@@ -15,12 +15,14 @@ rm -f "$logs"/*.log "$logs/times"
 
 # Prints `NAME TIER REASON` for each test of a binary.
 tests_of() {
-  local ignored
+  local ignored tiered
   mapfile -t ignored < <("$1" --list --ignored | sed -n 's/: test$//p')
   "$1" --list | sed -n 's/: test$//p' | { grep -vxFf <(printf '%s\n' "${ignored[@]}") || true; } | sed 's/$/\ttest\t-/'
   if [ ${#ignored[@]} != 0 ]; then
     # Without --ignored, this runs nothing and prints the reasons.
-    "$1" --exact "${ignored[@]}" | sed -nE 's/^test (\S+) \.\.\. ignored, ([a-z-]+): /\1\t\2\t/p'
+    tiered=$("$1" --exact "${ignored[@]}" | sed -nE 's/^test (\S+) \.\.\. ignored, (test-all|soak|real|manual): /\1\t\2\t/p')
+    [ "$(grep -c . <<<"$tiered")" = ${#ignored[@]} ] || { echo "an ignored test of $1 has no known tier" >&2; exit 2; }
+    echo "$tiered"
   fi
 }
 

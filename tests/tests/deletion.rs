@@ -7,9 +7,9 @@ use std::time::Duration;
 use serde_json::Value;
 use wmall_tests::{Cluster, bytes, wait_until};
 
-/// Starts a cluster with grace periods of a second or two instead of a day.
+/// Starts a cluster with grace periods of seconds instead of a day. Every put must finish within the upload grace.
 fn quick() -> Cluster {
-    let options = ["--data", "3", "--disk-bytes", "512M", "--condemned-grace", "1s", "--upload-grace", "2s"];
+    let options = ["--data", "3", "--disk-bytes", "512M", "--condemned-grace", "1s", "--upload-grace", "10s"];
     Cluster::up_with(&options)
 }
 
@@ -26,7 +26,7 @@ fn pieces(status: &Value) -> Vec<u64> {
 #[test]
 fn what_is_removed_comes_back_within_the_grace_and_leaves_the_disks_after_it() {
     let cluster = quick();
-    cluster.run(&["bucket", "create", "b", "--undelete", "3s"]);
+    cluster.run(&["bucket", "create", "b"]);
     let (one, two) = (bytes(1, 3_000_000), bytes(2, 3_000_000));
     let file = cluster.write("one", &one);
     let cid = cluster.put(&file, &["b/one", "--chunk-size", "1M", "--ack", "all"]);
@@ -44,6 +44,7 @@ fn what_is_removed_comes_back_within_the_grace_and_leaves_the_disks_after_it() {
     cluster.assert_content("b/one", &one);
     cluster.fails(&["undelete", "b/one"]).expect(1, "already_exists");
     // After the grace period, the file is gone by name and by ID, and its pieces are gone from every disk.
+    cluster.run(&["bucket", "set", "b", "--undelete", "1s"]);
     cluster.run(&["rm", "b/one"]);
     cluster.wait_status("the pieces are gone", Duration::from_secs(30), |s| {
         s["trash"] == 0 && s["condemned_chunks"] == 0 && pieces(s) == [4, 4, 4]

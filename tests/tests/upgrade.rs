@@ -33,8 +33,8 @@ impl OlderNode {
     fn of(program: &Path, cluster: &Cluster, node: &str) -> Self {
         let mut command = Command::new(program);
         command.arg("--config").arg(cluster.node_config(node)).args([role_of(node), "run"]);
-        // Discard its log: an unread pipe would fill up and block it.
-        Self::run(command.stderr(Stdio::null()))
+        let log = std::fs::File::create(cluster.folder().join(format!("logs/older-{node}.log"))).unwrap();
+        Self::run(command.stderr(log))
     }
 
     fn run(command: &mut Command) -> Self {
@@ -189,10 +189,11 @@ fn a_cluster_of_format_2_is_upgraded_under_load() {
     let Some(release) = built_release(FORMAT_2) else { return };
     under_load(FIRST_RULES, |cluster, goes_on| {
         drop_units(&cluster.folder().join("genesis/chain.toml"));
-        // That release does not know the `followers` section.
+        // That release does not know these settings of a devnet.
         for config in cluster.nodes().iter().map(|node| cluster.node_config(node)) {
             let mut table: toml::Table = std::fs::read_to_string(&config).unwrap().parse().unwrap();
             table.remove("followers");
+            table.get_mut("dashboard").and_then(|section| section.as_table_mut()?.remove("store"));
             std::fs::write(config, table.to_string()).unwrap();
         }
         roll_back_and_forth(&release, cluster, goes_on);

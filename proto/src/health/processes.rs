@@ -34,7 +34,7 @@ pub(super) fn version_skew(status: &ClusterStatus) -> Option<String> {
     let waits = processes > 0 && status.feature_level > 0 && known > status.feature_level;
     waits.then(|| {
         format!(
-            "the upgrade is not finalized: every process supports feature level {known}, but the cluster \
+            "the upgrade is not finalized: all storage nodes support feature level {known}, but the cluster \
              is at level {}",
             status.feature_level
         )

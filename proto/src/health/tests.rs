@@ -188,7 +188,7 @@ const BROKEN: &[(&str, Break, &str)] = &[
     (
         "VERSION_SKEW",
         |s| s.feature_level = 1,
-        "the upgrade is not finalized: every process supports feature level 7, but the cluster is at level 1",
+        "the upgrade is not finalized: all storage nodes support feature level 7, but the cluster is at level 1",
     ),
     (
         "CERTIFICATE_ENDS",

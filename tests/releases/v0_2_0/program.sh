@@ -9,8 +9,11 @@ net=$2
 name=$3
 wmall() { "$program" --quiet --timeout 120s "$@"; }
 says() { wmall "${@:2}" >output && grep -qE "$1" output; }
-# Another validator may still lack the last block.
 soon() { for _ in $(seq 100); do "$@" && return; sleep 0.2; done; cat output; false; }
+heights() { wmall -o json chain status | grep -oP '"final_height": \K[0-9]+' | sort -n; }
+all_reached() { [ "$(heights | sed -n 1p)" -ge "$1" ]; }
+# Waits until every validator has the transaction, because any of them may serve the next command.
+sends() { wmall "$@" && soon all_reached "$(heights | tail -1)"; }
 export WMALL_CONFIG=$net/client.toml WMALL_KEY=$net/accounts/merchant-1.key
 
 seq 3000 >content
@@ -35,10 +38,10 @@ wmall capacity
 says validator-1 chain status
 wmall chain genesis verify --dir "$net/genesis"
 alice=$(wmall chain key new alice.key | grep -o 'wmall1[a-z0-9]*')
-wmall chain transfer "$alice" 25 --memo 茶 --reference "$name" --key "$net/accounts/operator.key"
-wmall reserve attest "$alice" --amount 20 --reference "$name" --key "$net/accounts/gateway.key"
-wmall points award --to "$alice" --points 500 --reference "$name"
-wmall exchange convert TEA NOODLE --points 400 --key alice.key
+sends chain transfer "$alice" 25 --memo 茶 --reference "$name" --key "$net/accounts/operator.key"
+sends reserve attest "$alice" --amount 20 --reference "$name" --key "$net/accounts/gateway.key"
+sends points award --to "$alice" --points 500 --reference "$name"
+sends exchange convert TEA NOODLE --points 400 --key alice.key
 soon says NOODLE chain account "$alice"
 soon says '"balance": 100\b' -o json chain statement "$alice" --asset TEA
 wmall chain statement "$net/accounts/operator.key"
@@ -46,16 +49,16 @@ wmall chain statement "$WMALL_KEY" --asset POINT
 wmall chain history "$alice"
 wmall settlement show TEA
 
-wmall mall open --address-bucket "$name"
+sends mall open --address-bucket "$name"
 printf 'sku,name,category,price,stock\n%s,绿茶,Drinks,4.50,20\n' "$name" >catalogue.csv
-wmall mall import catalogue.csv
+sends mall import catalogue.csv
 echo 1 High Street >home.txt
-wmall order place TEA "$name=2" --address home.txt --key alice.key
+sends order place TEA "$name=2" --address home.txt --key alice.key
 soon says '9\.0' order ls --shop TEA --open
 wmall chain statement "$alice" --asset POINT
 
-wmall private create "$name" --bucket "$name"
-record=$(wmall private put "$name" content | tail -1 | grep -oE '[0-9a-f]{64}')
+sends private create "$name" --bucket "$name"
+record=$(sends private put "$name" content | tail -1 | grep -oE '[0-9a-f]{64}')
 wmall private get "$name" "$record" -O record
 cmp record content
 

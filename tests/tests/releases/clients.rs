@@ -74,3 +74,24 @@ fn clients_of_0_2_0_work_after_their_chain_is_upgraded() {
     (4..=NEWEST_PROTOCOL).for_each(|protocol| upgrade_to(cluster, protocol));
     run_real_clients(cluster, &release);
 }
+
+#[test]
+#[ignore = "test-all: builds an earlier release"]
+fn health_reports_a_validator_of_0_2_0_on_a_new_chain() {
+    let Some(release) = built_release(V0_2_0) else { return };
+    let cluster =
+        &Cluster::up_with(&words("--metadata 1 --data 1 --scheme 1x --validators 4 --segment-blocks 0"));
+    cluster.devnet("stop", "validator-4", &[]);
+    succeeds(
+        Command::new(release.join("wmall"))
+            .args(words("devnet start validator-4 --wipe --dir"))
+            .arg(cluster.folder()),
+    );
+    cluster.wait_answer(&["health"], "the validator is reported", LONG, |health| {
+        health.to_string().contains("VALIDATOR_OUTDATED")
+    });
+    ChainUsers::of(cluster).act();
+    cluster.devnet("stop", "validator-4", &[]);
+    cluster.devnet("start", "validator-4", &["--wipe"]);
+    wait_for_protocol(cluster, NEWEST_PROTOCOL);
+}

@@ -63,7 +63,7 @@ fn the_golden_chains_come_to_the_same_checkpoints() {
 
 /// Regenerates the golden chain. A version that needs this can no longer follow any existing chain.
 #[test]
-#[ignore = "writes the files that the test above reads"]
+#[ignore = "manual: writes the files that the test above reads"]
 fn make_the_golden_chain() {
     let genesis = genesis(FeeRule { asset: POINTS, base: 1, per_byte: 0, per_leaf: 2 });
     let mut chain = Chain::of(&genesis);
@@ -137,7 +137,7 @@ fn save([name, digests]: [&str; 2], golden: &Golden, checkpoints: &[String]) {
 /// Regenerates the second chain, which covers scheduled transfers, all nonce lanes, address changes and
 /// evidence.
 #[test]
-#[ignore = "writes the files that the test above reads"]
+#[ignore = "manual: writes the files that the test above reads"]
 fn make_the_golden_chain_of_acts() {
     let genesis = genesis(FeeRule { asset: POINTS, base: 1, per_byte: 0, per_leaf: 0 });
     let mut chain = Chain::of(&genesis);
@@ -177,7 +177,7 @@ fn make_the_golden_chain_of_acts() {
 
 /// Regenerates the chain that is upgraded to protocol 2, and then uses each of its actions.
 #[test]
-#[ignore = "writes the files that the test above reads"]
+#[ignore = "manual: writes the files that the test above reads"]
 fn make_the_golden_chain_of_protocol_2() {
     use crate::issuers::Act as Issuer;
     let genesis = genesis(FeeRule { asset: POINTS, base: 1, per_byte: 0, per_leaf: 1 });

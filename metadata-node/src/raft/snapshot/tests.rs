@@ -96,7 +96,7 @@ fn a_flipped_byte_in_a_snapshot_is_never_believed() {
 /// production storage engine. Run with `cargo test --profile ci --workspace --lib applying_beside --
 /// --ignored --nocapture`.
 #[test]
-#[ignore = "a measurement"]
+#[ignore = "manual: a measurement"]
 fn applying_beside_a_dump_of_many_users() {
     let users: u64 = std::env::var("WMALL_USERS").map_or(1_000_000, |n| n.parse().unwrap());
     let folder = tempfile::tempdir().unwrap();

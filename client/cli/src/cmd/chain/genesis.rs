@@ -38,7 +38,7 @@ pub(crate) enum GenesisCommand {
         assets: Vec<String>,
         /// Genesis directory of an old chain that has lost too many validators to continue. The new chain
         /// starts from the old chain's latest snapshot, and keeps its accounts, balances and assets.
-        #[arg(long, value_name = "FOLDER", requires = "snapshots")]
+        #[arg(long, value_name = "FOLDER", requires = "snapshots", conflicts_with = "protocol")]
         successor_of: Option<PathBuf>,
         /// The `snapshots` directory inside the data directory of one of the old chain's validators.
         #[arg(long, value_name = "FOLDER", requires = "successor_of")]
@@ -50,9 +50,8 @@ pub(crate) enum GenesisCommand {
         /// Make the chain a channel with this name, whose archive is sealed.
         #[arg(long, value_name = "NAME", conflicts_with = "successor_of")]
         channel: Option<wmall_proto::NodeName>,
-        /// Protocol version of the first block. Choose 3 if a validator or a follower runs release 0.2.0.
-        #[arg(long, default_value_t = NEWEST_PROTOCOL, value_name = "N", value_parser = clap::value_parser!(u16).range(3..=i64::from(NEWEST_PROTOCOL)))]
-        protocol: u16,
+        #[command(flatten)]
+        protocol: ProtocolArg,
     },
     /// Add a validator to the genesis, signed with the validator's key.
     Add {
@@ -78,6 +77,21 @@ pub(crate) enum GenesisCommand {
         #[arg(long, value_name = "FOLDER")]
         successor_of: Option<PathBuf>,
     },
+}
+
+// The option of every command that creates a genesis. A doc comment here would replace the command's help.
+#[derive(Debug, Clone, Copy, clap::Args)]
+pub(crate) struct ProtocolArg {
+    /// Protocol version of the first block. Choose 3 if a validator or a follower runs release 0.2.0, which also
+    /// needs a store below feature level 7.
+    #[arg(long, default_value_t = NEWEST_PROTOCOL, value_name = "N", value_parser = clap::value_parser!(u16).range(3..=i64::from(NEWEST_PROTOCOL)))]
+    protocol: u16,
+}
+
+impl ProtocolArg {
+    pub(super) fn genesis_version(self) -> u8 {
+        Genesis::version_for(self.protocol)
+    }
 }
 
 /// Summary of a genesis that passed verification.
@@ -127,7 +141,7 @@ pub(crate) fn genesis(context: &Context, command: GenesisCommand) -> Result<(), 
             let archive =
                 if archive { ArchiveEntry::Store(ArchiveRuleEntry::default()) } else { ArchiveEntry::None };
             let chain = ChainFile {
-                version: Genesis::version_for(protocol),
+                version: protocol.genesis_version(),
                 predecessor,
                 assets,
                 ..ChainFile::new(wmall_runtime::clock::now_ms(), council, archive)

@@ -21,6 +21,7 @@ use wmall_proto::{Address, MetadataAddress, NodeName, Role};
 use wmall_transport::Identity;
 
 use super::account::{load, parse_key};
+use super::genesis::ProtocolArg;
 use crate::cmd::context::Context;
 use crate::cmd::files::create_directory;
 use crate::cmd::nodes::cluster_init::second_port;
@@ -42,6 +43,8 @@ pub(crate) struct ChainInitArgs {
     /// [default: a new key, saved as council.key in --dir]
     #[arg(long = "council", value_parser = parse_key, value_name = "KEY")]
     pub(crate) council: Vec<Hex>,
+    #[command(flatten)]
+    protocol: ProtocolArg,
 }
 
 /// Smallest number of validators that tolerates one faulty validator.
@@ -58,7 +61,7 @@ pub(crate) async fn init(
     args: ChainInitArgs,
     channel: Option<&str>,
 ) -> Result<(), Failure> {
-    let ChainInitArgs { dir, validators, council } = args;
+    let ChainInitArgs { dir, validators, council, protocol } = args;
     if validators.len() < MIN_VALIDATORS {
         return Err(Failure::usage(format!(
             "{} validators were given, but a chain needs at least {MIN_VALIDATORS}",
@@ -75,7 +78,7 @@ pub(crate) async fn init(
     let store = context.connect().await?;
     let files = GenesisFiles::new(&dir.join("genesis"));
     if !files.exists() {
-        found(&dir, &validators, council, channel)?;
+        found(&dir, &validators, council, channel, protocol)?;
     }
     let genesis = files.load().map_err(failed)?;
     let is_named = |v: &MetadataAddress| {
@@ -129,6 +132,7 @@ fn found(
     validators: &[MetadataAddress],
     council: Vec<Hex>,
     channel: Option<&str>,
+    protocol: ProtocolArg,
 ) -> Result<(), Failure> {
     if let Some(there) = validators.iter().map(|v| validator_dir(dir, &v.name)).find(|folder| folder.exists())
     {
@@ -144,7 +148,10 @@ fn found(
     let files = GenesisFiles::new(&staged);
     let archive = ArchiveEntry::Store(ArchiveRuleEntry::default());
     let council = CouncilEntry::by_majority(council_keys(dir, council)?);
-    let chain = ChainFile::new(wmall_runtime::clock::now_ms(), council, archive);
+    let chain = ChainFile {
+        version: protocol.genesis_version(),
+        ..ChainFile::new(wmall_runtime::clock::now_ms(), council, archive)
+    };
     files.create_with(&chain, &super::genesis::sections(channel)).map_err(failed)?;
     validators.iter().try_for_each(|validator| write(dir, &files, validator))?;
     files.load().map_err(failed)?;

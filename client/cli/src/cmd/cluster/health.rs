@@ -5,10 +5,10 @@
 use clap::Subcommand;
 use wmall_chain_api::StatusView;
 use wmall_client::{ChainClient, ChainError, Client, chain_health, harm_of_deletion};
-use wmall_proto::Address;
 use wmall_proto::health::{Finding, Severity, gateway_health, health_with, keep_deletion_held, worst};
 use wmall_proto::job::Operation;
 use wmall_proto::release::GATEWAYS;
+use wmall_proto::{Address, BucketName};
 
 use crate::cmd::context::Context;
 use crate::cmd::parse::parse_duration;
@@ -95,15 +95,17 @@ pub(crate) async fn archive_at_risk(
     if !answers.is_empty() {
         return Ok(harm_of_deletion(answers, store.topology().version));
     }
-    let archive =
-        store.buckets().await?.into_iter().find(|bucket| wmall_archive::is_long_bucket(&bucket.name));
-    Ok(archive.map(|bucket| {
+    Ok(archive_bucket(store).await?.map(|bucket| {
         format!(
-            "bucket {} contains a chain's archive, which cannot be checked because the configuration has \
-             no `[chain]` section",
-            bucket.name
+            "bucket {bucket} contains a chain's archive, which cannot be checked because the configuration has \
+             no `[chain]` section"
         )
     }))
+}
+
+/// Returns a bucket that holds a chain's archive.
+pub(super) async fn archive_bucket(store: &Client) -> Result<Option<BucketName>, Failure> {
+    Ok(store.buckets().await?.into_iter().map(|bucket| bucket.name).find(wmall_archive::is_long_bucket))
 }
 
 fn describe(findings: &[Finding]) -> String {

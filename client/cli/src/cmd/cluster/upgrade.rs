@@ -45,6 +45,7 @@ pub(crate) async fn run(context: &Context, command: UpgradeCommand) -> Result<()
 }
 
 const VALIDATOR: &str = "validator";
+const VALIDATORS_READY: &str = "every validator responds and supports the feature level";
 
 /// A node or validator, and the release that it runs.
 #[derive(Serialize, JsonSchema)]
@@ -78,6 +79,20 @@ async fn validators(context: &Context) -> Result<Vec<Process>, Failure> {
         Process { name, role: VALIDATOR, release }
     };
     Ok(statuses.into_iter().map(process).collect())
+}
+
+/// Explains why validators that use this store cannot be checked, if there are any.
+async fn unchecked_validators(context: &Context, store: &Client) -> Result<Option<String>, Failure> {
+    if context.client_config()?.chain.is_some() {
+        return Ok(None);
+    }
+    // A viewer cannot list buckets.
+    let archive = super::health::archive_bucket(store).await.unwrap_or_default();
+    Ok(archive.map(|bucket| {
+        format!(
+            "the validators of bucket {bucket} were not checked; list them in `[chain]` of the configuration"
+        )
+    }))
 }
 
 impl Releases {
@@ -122,6 +137,9 @@ impl Releases {
         let level = self.feature_level;
         let next = match self.known_by_all {
             None => "a process has not reported its release yet".into(),
+            Some(known) if known > level && !self.validators_without(known).is_empty() => {
+                format!("level {known} needs an upgrade of {}", self.validators_without(known).join(", "))
+            }
             Some(known) if known > level => {
                 let brings: Vec<_> = LEVELS
                     .iter()
@@ -141,6 +159,7 @@ impl Releases {
 
 async fn status(context: &Context, store: &Client) -> Result<(), Failure> {
     let releases = Releases::of(&store.status().await?, validators(context).await?);
+    unchecked_validators(context, store).await?.iter().for_each(|why| eprintln!("warning: {why}"));
     context.format.print(&releases, Releases::describe)
 }
 
@@ -158,6 +177,10 @@ pub(crate) struct Check {
 async fn preflight(context: &Context, store: &Client) -> Result<(), Failure> {
     let status = store.status().await?;
     let mut checks = evaluate(&status, validators(context).await?);
+    if let Some(why) = unchecked_validators(context, store).await? {
+        checks.retain(|check| check.what != VALIDATORS_READY);
+        checks.push(Check { what: VALIDATORS_READY, problem: Some(why), is_needed: false });
+    }
     let mut needed = Vec::new();
     for node in status.nodes.iter().filter(|node| node.state == NodeState::Up) {
         let harm = store.stop_view(vec![NodeName::clone(&node.name)]).await?.harm();
@@ -210,7 +233,7 @@ fn evaluate(status: &ClusterStatus, validators: Vec<Process>) -> Vec<Check> {
             named(behind.map(|m| m.name.clone()).collect()),
         ),
         check("every data node responds", named(down.map(|n| n.name.to_string()).collect())),
-        check("every validator responds and supports the feature level", named(lagging)),
+        check(VALIDATORS_READY, named(lagging)),
         check(
             "every chunk has all its pieces",
             (incomplete > 0).then(|| format!("{incomplete} chunks are missing pieces")),
@@ -257,6 +280,7 @@ async fn finalize(context: &Context, store: &Client, consent: Consent) -> Result
             format!("these validators do not report support for feature level {level}: {}", old.join(", "));
         return Err(Failure::refused(reason).hint("upgrade or start them first; see `wmall upgrade status`"));
     }
+    unchecked_validators(context, store).await?.iter().for_each(|why| eprintln!("warning: {why}"));
     let unseen = match releases.processes.iter().any(|process| process.role == VALIDATOR) {
         true => "Clients",
         false => "Clients, and validators of any chain that is not in this configuration,",
@@ -290,6 +314,9 @@ mod tests {
         };
         let text = Releases { known_by_all: Some(2), ..known(&[Some(2)]) }.describe();
         assert!(text.contains("every process supports level 2") && text.contains("viewer"), "{text}");
+        let processes = vec![process(Some(2)), Process { role: VALIDATOR, ..process(Some(1)) }];
+        let text = Releases { feature_level: 1, known_by_all: Some(2), processes }.describe();
+        assert!(text.contains("level 2 needs an upgrade of p"), "{text}");
         assert!(known(&[None]).describe().contains("has not reported its release"));
     }
 }
