@@ -127,6 +127,7 @@ impl RunError {
                 "start all validators, wait until `wmall chain status` shows the same final height for each, stop \
                  them, and pass that height; see CHAIN_STOPPED and CHAIN_FORKED in docs/runbook.md",
             ),
+            Self::Folder(FolderError::Locked(_)) => Some("stop the running validator first"),
             Self::Folders(_) => {
                 Some("if this is a new validator, create its data directory with `wmall validator init`")
             }

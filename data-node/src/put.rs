@@ -160,7 +160,11 @@ impl PutHandler {
         if self.map.get().topology.version == version {
             let ask = MetadataRequest::GetTopology { known: self.map.version() };
             if let Response::Topology(reply) = self.metadata.call(&ask.into()).await? {
-                self.map.update(reply)?;
+                // After a restore, the leader must first read the revocations from this node's map. The heartbeat
+                // then brings the new one.
+                if !known.has_revocations_beyond(&reply) {
+                    self.map.update(reply)?;
+                }
             }
         }
         Ok(self.map.get())

@@ -124,6 +124,18 @@ impl TopologyCache {
 }
 
 impl TopologyView {
+    /// Returns whether this map has a revocation that the map in `reply` lacks.
+    pub(crate) fn has_revocations_beyond(&self, reply: &TopologyReply) -> bool {
+        let Some(newest) = self.topology.revoked.iter().max_by_key(|revocation| revocation.at_ms) else {
+            return false;
+        };
+        reply
+            .topology
+            .as_ref()
+            .and_then(|map| map.decode().ok())
+            .is_some_and(|map| !map.revoked.contains(newest))
+    }
+
     /// Returns the map in its wire encoding.
     pub(crate) fn encoded(&self) -> EncodedMap {
         self.encoded.get_or_init(|| EncodedMap::of(&self.topology)).clone()

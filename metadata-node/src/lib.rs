@@ -42,7 +42,7 @@ pub use dashboard::DashboardConfig;
 pub use init::{InitError, found, init};
 pub use node::run;
 pub use raft::{NotAMember, SnapshotError, SnapshotSummary};
-pub use rebuild::{OtherMap, RebuildError, Rebuilt, rebuild};
+pub use rebuild::{OtherMap, RebuildError, Rebuilt, rebuild, rebuild_onto};
 pub use recover::{RecoverError, Recovered};
 pub use run_error::RunError;
 pub use survivor::{KnownMember, Standing, Survivor, SurvivorError};

@@ -8,7 +8,8 @@ use wmall_client_light::{CHAIN_CHECKS, finding_codes};
 use wmall_proto::capacity::CapacityLevel;
 use wmall_proto::grade::Grade;
 use wmall_proto::health::{
-    Finding, GATEWAY_CHECKS, GatewayStatus, MEMBER_SILENT_MS, Severity, TABLE, gateway_health, health_with,
+    ACCESS_HELD, Finding, GATEWAY_CHECKS, GatewayStatus, MEMBER_SILENT_MS, Severity, TABLE, access_health,
+    gateway_health, health_with,
 };
 use wmall_proto::status::{ClusterStatus, NodeState};
 use wmall_runtime::metrics::{Metrics, MetricsError, set};
@@ -203,10 +204,18 @@ impl ClusterMetrics {
         &self,
         status: &ClusterStatus,
         gateways: &[GatewayStatus],
+        is_access_held: bool,
         of_chain: Option<&[Finding]>,
     ) {
-        let found = health_with(status, &[&gateway_health(gateways), of_chain.unwrap_or_default()].concat());
-        let of_gateways = GATEWAY_CHECKS.iter().map(|check| (check.code, Severity::Warning));
+        let found = health_with(
+            status,
+            &[&gateway_health(gateways), &access_health(is_access_held), of_chain.unwrap_or_default()]
+                .concat(),
+        );
+        let of_gateways = GATEWAY_CHECKS
+            .iter()
+            .map(|check| (check.code, Severity::Warning))
+            .chain([(ACCESS_HELD, Severity::Error)]);
         let chain = CHAIN_CHECKS.iter().filter(|_| of_chain.is_some()).map(|p| (p.code, p.severity));
         for (code, severity) in TABLE.iter().map(|p| (p.code, p.severity)).chain(of_gateways).chain(chain) {
             let is_broken = found.iter().any(|finding| finding.code == code);

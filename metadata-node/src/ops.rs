@@ -127,7 +127,12 @@ impl Ops for MetadataOps {
         let (status, margins) = self.status.with_margins(Instant::now()).ok()?;
         self.cluster.show(&status, &margins);
         let of_chain = self.dashboard.as_ref().and_then(|dashboard| dashboard.chain_findings());
-        self.cluster.show_health(&status, &self.status.gateways().ok()?, of_chain.as_deref());
+        self.cluster.show_health(
+            &status,
+            &self.status.gateways().ok()?,
+            self.status.state.is_access_held().ok()?,
+            of_chain.as_deref(),
+        );
         Some(self.cluster.metrics())
     }
 }

@@ -283,6 +283,7 @@ impl Parts {
             },
             dashboard: self.dashboard.clone(),
             refusals: Default::default(),
+            endpoint: self.endpoint.clone(),
         })
     }
 }

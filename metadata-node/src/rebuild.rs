@@ -1,5 +1,5 @@
-//! `wmall meta rebuild`: reconstructs the metadata from the data nodes alone, after all metadata nodes and
-//! backups are lost. The result is a snapshot file for `wmall meta snapshot restore`.
+//! `wmall meta rebuild`: reconstructs the metadata from the data nodes, or adds their newer files to a
+//! backup. The result is a snapshot file for `wmall meta snapshot restore`.
 //!
 //! 1. Fetch each data node's saved cluster map. The pools, replica sets and disks come from the newest map
 //!    that two nodes agree on, or from the one the operator chooses.
@@ -47,8 +47,26 @@ pub async fn rebuild(
     without_silent: bool,
     out: &Path,
 ) -> Result<Rebuilt, RebuildError> {
+    rebuild_onto(None, identity, seeds, map_of, without_silent, out).await
+}
+
+/// Like [`rebuild`], and starts from a `backup`. The list then has only the files that the backup lacks or has removed.
+pub async fn rebuild_onto(
+    backup: Option<&Path>,
+    identity: &Path,
+    seeds: &[MetadataAddress],
+    map_of: Option<&NodeName>,
+    without_silent: bool,
+    out: &Path,
+) -> Result<Rebuilt, RebuildError> {
     let identity = Identity::load(identity)?;
     let cluster = identity.cluster();
+    let failed = |source| RebuildError::Folder { path: out.display().to_string(), source };
+    let folder = ScratchFolder::beside(out).map_err(failed)?;
+    let state = State::open(crate::view::anew(&folder.path().join("view"))?)?;
+    let snapshots =
+        SnapshotFolder::open(&folder.path().join("snapshots"), cluster.0).map_err(SnapshotError::Io)?;
+    backup.map(|backup| snapshots.restore(backup, &state)).transpose()?;
     let endpoint = Endpoint::client(&identity)?;
     let seeds: Addresses = seeds.iter().map(|s| (s.name.clone(), s.address.clone())).collect();
     let told = all_maps(&endpoint, &seeds).await?;
@@ -68,6 +86,8 @@ pub async fn rebuild(
         );
     }
     let Agreed { map, by: map_of, others: other_maps } = agreed;
+    // The data nodes save their maps with a delay.
+    let map = std::cmp::max_by_key(Topology::clone(&state.topology()), map, |map| map.version);
     let mut found = Found::default();
     let mut report = Rebuilt { map_version: map.version, map_of, other_maps, ..Rebuilt::default() };
     let mut last = None;
@@ -96,17 +116,21 @@ pub async fn rebuild(
     found.blocks.extend(unreported);
     let blocks = read_blocks(&endpoint, &map, &seeds, &mut found).await;
     endpoint.close().await;
-    let failed = |source| RebuildError::Folder { path: out.display().to_string(), source };
-    let folder = ScratchFolder::beside(out).map_err(failed)?;
-    write(&folder, cluster.0, out, &map, found, &blocks, &mut report)?;
+    write(&Scratch { state, snapshots, folder }, out, &map, found, &blocks, &mut report)?;
     Ok(report)
 }
 
-/// Builds a state from the collected data and writes it as a snapshot, which is verified before it gets its
+/// The state that is being rebuilt, in a temporary directory.
+struct Scratch {
+    state: State,
+    snapshots: SnapshotFolder,
+    folder: ScratchFolder,
+}
+
+/// Adds the collected data to the state and writes it as a snapshot, which is verified before it gets its
 /// final name.
 fn write(
-    folder: &ScratchFolder,
-    cluster: [u8; 16],
+    Scratch { state, snapshots, folder }: &Scratch,
     out: &Path,
     map: &Topology,
     found: Found,
@@ -114,26 +138,24 @@ fn write(
     report: &mut Rebuilt,
 ) -> Result<(), RebuildError> {
     let failed = |source| RebuildError::Folder { path: out.display().to_string(), source };
-    let state = State::open(crate::view::anew(&folder.path().join("view"))?)?;
     state.adopt_map(map)?;
     let mut list = OutFile::create(&out.with_extension("files")).map_err(failed)?;
     let mut writer = Writer {
-        state: &state,
+        state,
         found: &found,
         map,
         files: Vec::new(),
         chunks: 0,
+        expiring: state.expiring_files()?,
         list: BufWriter::new(list.file().try_clone().map_err(failed)?),
     };
     let named = writer.add_manifests(blocks, report).map_err(|e| e.at(out))?;
     writer.add_chunks(&named, report).map_err(|e| e.at(out))?;
     writer.flush().map_err(|e| e.at(out))?;
     writer.list.flush().map_err(failed)?;
-    let snapshots =
-        SnapshotFolder::open(&folder.path().join("snapshots"), cluster).map_err(SnapshotError::Io)?;
     let file = OutFile::create(out).map_err(failed)?;
     let staged = file.staged(folder);
-    snapshots.write(&state, &staged)?;
+    snapshots.write(state, &staged)?;
     let troubles = SnapshotFolder::summary(&staged)?.audit.troubles;
     if !troubles.is_empty() {
         return Err(RebuildError::Inconsistent(troubles.join("; ")));

@@ -87,8 +87,7 @@ impl Role {
     /// Returns true if a principal with this role may make `call`.
     pub fn may_call(self, call: CallKind) -> bool {
         use CallKind as C;
-        // The reports of gateways are an addition to the status.
-        let call = if call == C::Gateways { C::Status } else { call };
+        let call = governing(call);
         match self {
             Self::Metadata => {
                 matches!(
@@ -190,6 +189,15 @@ impl Role {
     }
 }
 
+/// Returns the call that `call` extends, and whose permission it shares.
+fn governing(call: CallKind) -> CallKind {
+    match call {
+        CallKind::Gateways => CallKind::Status,
+        CallKind::Store => CallKind::Commit,
+        call => call,
+    }
+}
+
 impl fmt::Display for Role {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.as_str())
@@ -246,7 +254,7 @@ mod tests {
         (CallKind::ClaimPiece, "vca"),
         (CallKind::ActFor, "g"),
         (CallKind::LookUpKey, "g"),
-        (CallKind::Store, ""),
+        (CallKind::Store, "vca"),
         (CallKind::GatewayBeat, "g"),
         (CallKind::Gateways, "mvcawg"),
         (CallKind::ReadLeaf, "vcag"),

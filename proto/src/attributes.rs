@@ -1,5 +1,5 @@
-//! Attributes of objects, and multipart uploads. Gateways write them, from feature level
-//! [`GATEWAYS`](crate::release::GATEWAYS).
+//! Attributes of objects, and multipart uploads. Gateways write them from feature level
+//! [`GATEWAYS`](crate::release::GATEWAYS), and clients from [`CLIENT_ATTRIBUTES`](crate::release::CLIENT_ATTRIBUTES).
 
 use bincode::{Decode, Encode};
 
@@ -22,6 +22,17 @@ pub struct Attributes {
 }
 
 impl Attributes {
+    /// Returns the ETag of a file whose MD5 is unknown. It has the form of a multipart ETag, so that S3 clients do not
+    /// compare it with an MD5.
+    pub fn default_etag(file: FileId) -> String {
+        format!("{file}-1")
+    }
+
+    /// Returns the value of the first header with this name.
+    pub fn header(&self, name: &str) -> Option<&[u8]> {
+        self.headers.iter().find(|(stored, _)| stored == name).map(|(_, value)| value.as_slice())
+    }
+
     /// Checks the size limit.
     ///
     /// # Errors

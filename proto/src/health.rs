@@ -97,6 +97,24 @@ pub fn keep_deletion_held(findings: &mut [Finding]) {
     }
 }
 
+/// Code of the finding of [`access_health`].
+pub const ACCESS_HELD: &str = "ACCESS_HELD";
+
+/// Returns a finding while access keys and public buckets are on hold.
+pub fn access_health(is_held: bool) -> Vec<Finding> {
+    Vec::from_iter(is_held.then(|| {
+        Finding {
+            code: ACCESS_HELD,
+            severity: Severity::Error,
+            what:
+                "gateways reject all access keys and public access, because the restore may have revived some"
+                    .into(),
+            advice: "review them with `wmall meta allow-access --dry-run`, then run it without that flag",
+            muted: false,
+        }
+    }))
+}
+
 /// Like [`health`], but also includes the findings of the chain and the gateways. The cluster's mutes apply to these too.
 pub fn health_with(status: &ClusterStatus, others: &[Finding]) -> Vec<Finding> {
     let finding = |promise: &Promise| {

@@ -38,7 +38,7 @@ pub struct Bucket {
     pub rules: BucketRules,
     /// Number of noncurrent versions that can still be restored.
     pub trash: u64,
-    /// Total size of the noncurrent versions, in bytes.
+    /// Total size of the noncurrent versions in bytes, without the chunks that each shares with its successor.
     pub trash_bytes: u64,
     /// Bytes in the committed parts of unfinished uploads.
     pub staged_bytes: u64,

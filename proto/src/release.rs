@@ -21,7 +21,10 @@ pub const LEVELS: &[(u32, &str)] = &[
     (4, "batches, which store and read many small files in one call"),
     (5, "gateways: access keys, public buckets, object attributes and multipart uploads"),
     (6, "read grants, which `wmall user grants on` then enforces"),
-    (7, "the storage rules of release 0.3.0"),
+    (
+        7,
+        "safer restores, sealed objects that are bound to their names, and quotas that count shared chunks once",
+    ),
 ];
 
 /// Error hint for data that was written by the first release.
@@ -46,6 +49,12 @@ pub const GATEWAYS: u32 = 5;
 pub const GRANTS: u32 = 6;
 /// The first level with sealed buckets.
 pub const SEALED_BUCKETS: u32 = 6;
+/// The first level at which clients store attributes, which bind sealed objects and hold the keys of private records.
+pub const CLIENT_ATTRIBUTES: u32 = 7;
+/// The first level at which a replaced version is not charged for the chunks that its successor shares.
+pub const SHARED_VERSIONS: u32 = 7;
+/// The first level at which a restore holds access, and merges the revocations that the data nodes know.
+pub const GUARDED_RESTORES: u32 = 7;
 /// Oldest feature level that this release supports.
 const OLDEST: u32 = 1;
 const NEWEST: u32 = LEVELS[LEVELS.len() - 1].0;

@@ -12,6 +12,7 @@ case $1 in
     aws s3 rb --force s3://aws
     ;;
   boto3) python3 "$(dirname "$0")/boto3_client.py" "$source" out ;;
+  every-operation) exec python3 "$(dirname "$0")/every_operation.py" ;;
   rclone)
     export RCLONE_CONFIG_W_TYPE=s3 RCLONE_CONFIG_W_PROVIDER=Other RCLONE_CONFIG_W_ENDPOINT=$AWS_ENDPOINT_URL
     export RCLONE_CONFIG_W_ACCESS_KEY_ID=$AWS_ACCESS_KEY_ID RCLONE_CONFIG_W_SECRET_ACCESS_KEY=$AWS_SECRET_ACCESS_KEY

@@ -230,3 +230,10 @@ test("the mall", async () => {
   await assert.rejects(openAddress(order, address.data, buyer.addressSecret()), { code: "denied" });
   writeFileSync("js.address", `${number} ${address.name} ${show(address.data)}`);
 });
+
+test("expiry times are distinct and unrelated", async () => {
+  const { nextSlot } = await import(new URL("sending.js", import.meta.resolve("wmall")));
+  const slots = Array.from({ length: 2000 }, nextSlot);
+  assert.equal(new Set(slots).size, slots.length);
+  assert.ok(new Set(slots.slice(1).map((slot, at) => slot - slots[at])).size > 1800);
+});

@@ -26,6 +26,7 @@ from wmall import (
     parse_account,
     parse_amount,
     seal_address,
+    sending,
     show_amount,
 )
 
@@ -87,6 +88,11 @@ class Offline(Case):
         secret = key.member_secret()
         ours = {"address": key.address, "fingerprint": secret.fingerprint.hex(), "member": secret.member("17850").hex()}
         self.assertEqual(ours | {"transaction": text(encode_transaction(unsigned, [key, sponsor]))}, FIRST)
+
+    def test_expiry_times_are_distinct_and_unrelated(self):
+        slots = [sending._next_slot() for _ in range(2000)]
+        self.assertEqual(len(set(slots)), len(slots))
+        self.assertGreater(len({later - earlier for earlier, later in itertools.pairwise(slots)}), 1800)
 
     def test_bad_input_is_rejected(self):
         for hold in (-1, 2**64, 1.5, "1", True, None):

@@ -453,7 +453,7 @@ fn a_validator_that_was_overtaken_serves_its_users_again() {
 
 /// Follows the guide to create a successor chain from the last state, as is needed after more than a third of
 /// the validators have lost all their data.
-fn found_a_successor(cluster: &Cluster, council: &str) {
+pub(crate) fn found_a_successor(cluster: &Cluster, council: &str) {
     let run = |args: &[&str]| {
         let output = wmall(args);
         assert!(output.status.success(), "{args:?}: {}", String::from_utf8_lossy(&output.stderr));

@@ -1,6 +1,8 @@
 //! Tests the commands for many files (`put -r`, `get -r`, `rm -r`, `sync`, `ls --delimiter`), and resumed
 //! transfers.
 
+mod guards;
+
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::fs::{self, File};
@@ -78,7 +80,10 @@ fn directories_are_copied_compared_and_removed() {
     for root in [&source, &copy] {
         fs::remove_dir_all(format!("{root}/many")).unwrap();
     }
-    assert_eq!(counts(&cluster.json(&["sync", &source, "b/t/", "--delete"])), [0, 8, 733, 0, 0]);
+    assert_eq!(
+        counts(&cluster.json(&["sync", &source, "b/t/", "--delete", "--max-delete", "100%"])),
+        [0, 8, 733, 0, 0]
+    );
     only_changes_are_sent(&cluster, &source, &copy);
     delete_spares_what_it_cannot_see(&cluster, &source);
     names_stay_inside_the_target(&cluster);

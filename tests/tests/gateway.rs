@@ -248,3 +248,32 @@ fn a_caller_has_the_rights_of_its_key_or_of_the_public() {
         [&admin, &anonymous].iter().all(|caller| caller.call("GET /blocks/x").status == 503)
     });
 }
+
+#[test]
+fn a_request_that_is_not_understood_changes_nothing() {
+    let (cluster, s3) = small_cluster();
+    let cid = s3.put("/blocks/kept", b"precious").header("x-wmall-cid").to_string();
+    s3.call("PUT /empty").is(200);
+    for request in [
+        "PUT /blocks/kept?new",
+        "PUT /blocks/kept?uploadId=0",
+        "DELETE /blocks/kept?new=1",
+        "GET /blocks/kept?new",
+        "DELETE /empty?new",
+    ] {
+        s3.call(request).fails(501, "NotImplemented");
+    }
+    for header in [("x-amz-new", "false"), ("content-range", "bytes 0-0/8")] {
+        s3.send("PUT /blocks/kept", &[header], b"x").fails(501, "NotImplemented");
+    }
+    s3.send("PUT /blocks/kept", &[("host", "empty.s3.test")], b"x").fails(400, "InvalidRequest");
+    for host in ["s3.test", "blocks.test"] {
+        assert_eq!(s3.send("GET /blocks/kept?v=2", &[("host", host)], b"").is(200).text(), "precious");
+    }
+
+    cluster.run(&["bucket", "set", "blocks", "--public"]);
+    let by_cid = format!("GET /_cid/{cid}");
+    s3.call(&by_cid).is(200);
+    s3.call("DELETE /blocks/kept").is(204);
+    s3.call(&by_cid).fails(404, "NoSuchKey");
+}

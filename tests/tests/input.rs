@@ -185,12 +185,48 @@ fn council_drafts_are_checked_explained_and_independent() {
         .fails(&["chain", "council", "parameters", "--set", "max_batches=32", "--out", &outsider])
         .expect(2, "usage");
     council(&["parameters", "--set", "max_batches=32", "--out", &first]);
-    council(&["parameters", "--set", "max_batches=48", "--out", &second]);
+    council(&["parameters", "--set", "archive_bound=2000", "--out", &second]);
     cluster.fails(&["chain", "council", "sign", "--key", &outsider, &first]).expect(1, "not_on_council");
     assert!(cluster.run(&["chain", "council", "show", &first]).contains("expires 20"));
+    rejected_drafts_stay_unsigned(&cluster, &member, &first);
     for draft in [&second, &first] {
         let signed = council(&["sign", "--key", &member, draft]);
         assert_eq!(signed["signed_by"], signed["council"]);
         assert_eq!(cluster.json(&["--timeout", "120s", "chain", "submit", draft])["code"], 0);
     }
+    crate::chain::assets::decide(&cluster, &["seats"]);
+    cluster.wait_answer(
+        &["chain", "council", "parameters"],
+        "both decisions apply",
+        std::time::Duration::from_secs(60),
+        |now| now["max_batches"] == 32 && now["archive_bound"] == 2000,
+    );
+}
+
+fn rejected_drafts_stay_unsigned(cluster: &Cluster, member: &str, decision: &str) {
+    use wmall_ledger::{Transaction, Unsigned, decode, encode};
+    let account = wmall_chain_api::KeyFile::load(member.as_ref()).unwrap().account();
+    let valid = decode::<Transaction>(&std::fs::read(decision).unwrap()).unwrap().unsigned;
+    let charging = Unsigned { fee_payer: Some(account), ..valid.clone() };
+    let mut unknown = valid.clone();
+    unknown.body.payload = vec![0xff; 8];
+    let save =
+        |unsigned| cluster.write("altered", &encode(&Transaction { unsigned, signatures: Vec::new() }));
+    for (command, unsigned) in [
+        ("council", Unsigned { sender: account, ..valid.clone() }),
+        ("council", charging.clone()),
+        ("council", unknown.clone()),
+        ("draft", unknown),
+        ("draft", Unsigned { valid_until_ms: 1, ..valid }),
+    ] {
+        let file = save(unsigned);
+        let before = std::fs::read(&file).unwrap();
+        cluster.fails(&["chain", command, "sign", "--key", member, &file]).expect(2, "usage");
+        assert_eq!(std::fs::read(&file).unwrap(), before);
+    }
+    assert!(
+        cluster
+            .run(&["chain", "draft", "show", &save(charging)])
+            .contains(&format!("paid by {}", account.address()))
+    );
 }

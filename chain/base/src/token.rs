@@ -88,6 +88,7 @@ impl Token {
                 ),
             ));
         }
+        wmall_base::key_material::protect(path).map_err(at(path))?;
         let mut file = File::options().append(true).create(true).mode(0o600).open(path).map_err(at(path))?;
         // The lock serialises concurrent callers, so that none overwrites another's line.
         file.lock().map_err(at(path))?;

@@ -69,6 +69,29 @@ impl Default for Parameters {
 }
 
 impl Parameters {
+    /// Returns these parameters with one changed, by its name in `chain.toml`. Returns `None` if no parameter that the
+    /// council may change has this name, or if the value does not fit.
+    pub fn with(mut self, name: &str, value: u64) -> Option<Self> {
+        let small = u32::try_from(value).ok();
+        match name {
+            "archive_bound" => self.archive_bound = value,
+            "max_batches" => self.max_batches = small?,
+            "max_batch_bytes" => self.max_batch_bytes = small?,
+            "fees.asset" => self.fees.asset = crate::AssetId(small?),
+            "fees.base" => self.fees.base = value,
+            "fees.per_byte" => self.fees.per_byte = value,
+            "fees.per_leaf" => self.fees.per_leaf = value,
+            _ => return None,
+        }
+        Some(self)
+    }
+
+    /// Like [`Self::with`], for one or more changes.
+    pub fn with_all(self, changes: &[(String, u64)]) -> Option<Self> {
+        changes.first()?;
+        changes.iter().try_fold(self, |next, (name, value)| next.with(name, *value))
+    }
+
     /// Reads the current parameters. A state without a genesis yields the defaults.
     pub(crate) fn of(state: &Overlay<'_>) -> Self {
         state.read(&keys::parameters()).unwrap_or_default()

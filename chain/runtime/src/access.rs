@@ -31,14 +31,19 @@ pub enum Sight {
     Nothing,
 }
 
+/// Returns whether a scheduled action pays many accounts, as auctions, releases, rewards and orders do.
+pub(crate) fn is_shared(receipt: &Receipt) -> bool {
+    receipt
+        .ledger_events()
+        .any(|event| matches!(event, LedgerEvent::Scheduled { module: EQUITY_MODULE.., .. }))
+}
+
 impl Viewer {
     /// Decides on a transaction, or on a scheduled action if `unsigned` is `None`. `receipt` is `None` until it has
     /// executed.
     pub fn sight(&self, unsigned: Option<&Unsigned>, receipt: Option<&Receipt>) -> Sight {
         let sees = |account: &AccountId| self.may_see(Audience::Account(*account));
-        // Auctions, releases, rewards and orders pay many accounts in one scheduled action.
-        let is_of_wmall = |event| matches!(event, LedgerEvent::Scheduled { module: EQUITY_MODULE.., .. });
-        let is_shared = receipt.is_some_and(|receipt| receipt.ledger_events().any(is_of_wmall));
+        let is_shared = receipt.is_some_and(is_shared);
         let (audience, is_batch) = unsigned.map_or((Audience::Auditors, is_shared), audience_of_action);
         if self.may_see(audience) || unsigned.is_some_and(|unsigned| sees(&unsigned.sender)) {
             return Sight::Whole;

@@ -327,6 +327,16 @@ fn admit(context: &mut Context<'_, '_>, mut member: Member) -> Result<(), Failur
     Ok(())
 }
 
+/// Returns the suspended and revoked members among the first 4,096, which one transaction can read.
+pub(crate) fn inactive(context: &Context<'_, '_>) -> Vec<AccountId> {
+    let count = context.get(&LAST_ID, &()).unwrap_or(0).min(4096);
+    let accounts =
+        context.scan(&ROSTER, 0..=count.into(), count as usize).into_iter().map(|(_, account)| account);
+    accounts
+        .filter(|account| member(context, account).is_ok_and(|member| member.status != Status::Active))
+        .collect()
+}
+
 fn set_status(context: &mut Context<'_, '_>, member: Member, status: Status) -> Result<(), Failure> {
     if member.status == Status::Revoked {
         return Err(context.reject(NOT_ACTIVE, "the member is revoked; only a new admission changes that"));

@@ -122,7 +122,11 @@ impl Statement {
                 }
                 None => {
                     self.credit_due_transfers(time)?;
-                    let by = receipt.scheduled_by().unwrap_or(receipt.id);
+                    // Another account may have scheduled a shared action, and its transaction is not visible to this one.
+                    let by = receipt
+                        .scheduled_by()
+                        .filter(|_| !crate::access::is_shared(&receipt))
+                        .unwrap_or(receipt.id);
                     receipt.ledger_events().try_for_each(|event| self.add_event((by, time), event))?;
                 }
             }

@@ -93,6 +93,15 @@ async fn a_successor_goes_on_with_the_last_state() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_state_comes_back_from_its_snapshot_and_proves_old_blocks() {
+    take_fetch_and_load(None).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_state_comes_back_from_a_split_snapshot() {
+    take_fetch_and_load(Some(256)).await;
+}
+
+async fn take_fetch_and_load(part_bytes: Option<usize>) {
     let mut chain = Chain::new(4);
     (0..4).for_each(|i| chain.start(i));
     chain.put(0, 0..30).await;
@@ -101,7 +110,9 @@ async fn a_state_comes_back_from_its_snapshot_and_proves_old_blocks() {
     }
     let parts = chain.parts_of(0);
     let directory = tempfile::tempdir().unwrap();
-    let snapshots = Arc::new(Snapshots::open(directory.path(), 10).unwrap());
+    let mut snapshots = Snapshots::open(directory.path(), 10).unwrap();
+    snapshots.part_bytes = part_bytes.unwrap_or(snapshots.part_bytes);
+    let snapshots = Arc::new(snapshots);
     let stable = parts.ledger.state().stable().cloned().unwrap();
     let sequence = stable.checkpoint.sequence;
     assert!(snapshots.is_due(sequence) && sequence.0 >= 10);
@@ -113,6 +124,7 @@ async fn a_state_comes_back_from_its_snapshot_and_proves_old_blocks() {
     let there = tempfile::tempdir().unwrap();
     let theirs = Arc::new(Snapshots::open(there.path(), 10).unwrap());
     let offered = (*snapshots.newest().unwrap()).clone();
+    assert_eq!(offered.index.parts.len() > 1, part_bytes.is_some());
     let mut forged = offered.clone();
     forged.index.parts[0].root.0[0] ^= 1;
     assert!(Fetching::begin(theirs.clone(), forged, parts.ledger.client.clone()).await.is_err());

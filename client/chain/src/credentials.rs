@@ -50,6 +50,11 @@ impl CredentialFile {
         decode::<Self>(bytes.strip_prefix(MAGIC)?).ok().filter(Self::is_valid)
     }
 
+    /// Returns whether this file has the secret of `old`, for the same issuer, and so can replace it.
+    pub fn renews(&self, old: &Self) -> bool {
+        (self.chain, self.issuer, encode(&self.secret)) == (old.chain, old.issuer, encode(&old.secret))
+    }
+
     /// Returns the certificates: for one week, or two.
     pub fn certificates(&self) -> &[WeeklyCertificate] {
         &self.certificates

@@ -47,6 +47,18 @@ pub struct SendError {
     pub in_doubt: Option<(Hex, u64)>,
 }
 
+impl SendError {
+    /// Returns the cause, which then names a transaction that is in doubt. A timeout already does.
+    fn into_cause(self) -> ChainError {
+        match (self.error, self.in_doubt) {
+            (ChainError::NotProven(why), Some((id, _))) => {
+                ChainError::NotProven(format!("{why}; transaction {id} may still execute"))
+            }
+            (error, _) => error,
+        }
+    }
+}
+
 /// Claims a transaction id on this host until the result is dropped. Returns `Err` if another process, which
 /// must have built an identical transaction, has claimed it.
 #[cfg(target_os = "linux")]
@@ -71,10 +83,10 @@ impl ChainClient {
     ///
     /// # Errors
     ///
-    /// Returns the [`SendError::error`] of [`Self::execute`]. After [`ChainError::Timeout`] or an
-    /// [unconfirmed](ChainError::is_unconfirmed) rejection, the operation may still execute.
+    /// Returns the [`SendError::error`] of [`Self::execute`]. If the error [is in doubt](ChainError::is_in_doubt), the
+    /// operation may still execute, and the error names its transaction.
     pub async fn act(&self, key: &KeyFile, body: Body) -> Result<FinalReceipt, ChainError> {
-        self.execute(key, body, Stage::Final).await.map_err(|failed| failed.error)?.acknowledged.into_final()
+        self.execute(key, body, Stage::Final).await.map_err(SendError::into_cause)?.acknowledged.into_final()
     }
 
     /// Signs and sends `body` for the key's own account, and waits for proof that it is [`Stage::Ordered`] or
@@ -161,7 +173,7 @@ impl ChainClient {
             tokio::select! {
                 sent = sending => {
                     return sent.map(|acknowledged| Executed { id: id.into(), acknowledged }).map_err(|error| {
-                        let is_open = matches!(error, ChainError::Timeout { .. }) || error.is_unconfirmed();
+                        let is_open = error.is_in_doubt();
                         SendError { error, in_doubt: is_open.then_some((id.into(), expiry)) }
                     });
                 }
@@ -245,6 +257,13 @@ async fn is_absent(
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_cause_names_a_transaction_in_doubt() {
+        let id = Hex([7; 32]);
+        let failed = SendError { error: ChainError::NotProven("why".into()), in_doubt: Some((id, 0)) };
+        assert!(failed.into_cause().to_string().contains(&id.to_string()));
+    }
 
     #[test]
     fn transaction_id_has_one_claim_at_a_time() {

@@ -11,6 +11,7 @@ use serde::Serialize;
 use serde_json::json;
 use wmall_base::random;
 use wmall_chain_api::KeyFile;
+use wmall_chain_runtime::payments::Referenced;
 use wmall_chain_runtime::shielded::{
     Act, HiddenNote, MAX_INPUTS, Move, NOTES, Output, POOLS, Pool, note_position,
 };
@@ -121,7 +122,29 @@ impl AuditedNote {
     }
 }
 
+/// Returns a seed from which the sender can later confirm the amount that it paid: the random bytes, four bytes that
+/// mark this format, and a hash of the amount.
+fn seed_for_change(random: [u8; 20], paid: u64) -> [u8; 32] {
+    let mark = blake3::derive_key("wmall 2026 change seed v1", &random);
+    let amount = blake3::keyed_hash(&mark, &paid.to_le_bytes());
+    let seed = [&random, &mark[..4], &amount.as_bytes()[..8]].concat();
+    std::array::from_fn(|at| seed[at])
+}
+
 impl ChainClient {
+    /// Returns whether a hidden transfer of the key's account paid `units`, as one validator reports it. Returns `None`
+    /// if the transaction is no longer served, or was made by release 0.2.0.
+    pub async fn paid_hidden(&self, key: &KeyFile, first: &Referenced, units: u64) -> Option<bool> {
+        let client = self.any_indexed(first.height).await.ok()?;
+        let view =
+            wmall_chain_api::ChainApiClient::transaction(&client, first.transaction.into()).await.ok()?;
+        let outputs = json!(view).pointer_mut("/decoded/transaction/action/move/outputs")?.take();
+        let change = serde_json::from_value::<Vec<Output>>(outputs).ok()?.pop()?;
+        let seed = open(&ReaderKey::of_account(key), &change.commitment, &change.for_owner)?.seed;
+        let expected = seed_for_change(*seed.first_chunk()?, units);
+        (seed[..24] == expected[..24]).then_some(seed == expected)
+    }
+
     /// Returns an asset's pool, proven.
     ///
     /// # Errors
@@ -211,9 +234,11 @@ impl ChainClient {
             None => None,
         };
         let (mut openings, mut outputs) = (Vec::new(), Vec::new());
+        let change_seed = seed_for_change(random::bytes(), units);
         for (owner, units) in amounts {
-            let (opening, registered) =
-                (Opening { units, seed: random::bytes() }, self.reader_of(&owner).await?);
+            let opening =
+                Opening { units, seed: if owner == sender { change_seed } else { random::bytes() } };
+            let registered = self.reader_of(&owner).await?;
             let for_owner =
                 seal(if owner == sender { ReaderKey::of_account(key).id() } else { registered }, &opening)?;
             let for_auditor = audit_key.map(|reader| seal(reader, &opening)).transpose()?.unwrap_or_default();

@@ -1,7 +1,13 @@
 //! Private records: age files in the store, each with a salted commitment on the chain.
 //!
-//! A file holds the salt and the content. The commitment does not depend on the encryption, so the file can be encrypted
-//! again when the members change.
+//! A file holds the salt and the content, and is encrypted to the collection's owner. The object's attributes hold the
+//! file's key, wrapped for the members. A change of members therefore changes only metadata, and every backup of the
+//! metadata still finds the files.
+//!
+//! Release 0.2.0 knows no wrapped keys. Unless a collection has the marker object, its files are also encrypted to the
+//! members, and must be rewritten when one is removed.
+
+mod recover;
 
 use bincode::{Decode, Encode};
 use serde_json::json;
@@ -10,8 +16,9 @@ use wmall_chain_runtime::private::{
     COLLECTIONS, Collection, PrivateRecord, RECORDS, commitment, record_position,
 };
 use wmall_client_light::ChainError;
-use wmall_client_store::{Client, ClientError, PutOptions, ReaderId, ReaderKey, Source};
-use wmall_ledger::Genesis;
+use wmall_client_store::{Client, ClientError, Download, FileKey, PutOptions, ReaderId, ReaderKey, Source};
+use wmall_ledger::{AccountId, Genesis};
+use wmall_proto::attributes::{Attributes, Purpose};
 use wmall_proto::rpc::Condition;
 use wmall_proto::{BucketName, ErrorCode, FileId, ObjectName, RpcError};
 
@@ -22,6 +29,62 @@ pub const MAX_PRIVATE_BYTES: u64 = 64 << 20;
 /// More than age adds to that content, for the largest collection.
 const MAX_OVERHEAD: u64 = 1 << 20;
 const MAGIC: &[u8] = b"wmall disclosure 1\n";
+
+/// Name of the attribute with the wrapped key. It is not valid in HTTP, so no gateway sends it.
+const WRAPPED_KEY: &str = "wmall record key";
+/// Name of the marker object.
+const IMMUTABLE: &str = "immutable";
+
+/// Why the records' keys are passed to the members again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Regrant {
+    /// A member was added. No file changes.
+    Added,
+    /// A member was removed. Rewrites the files that it could decrypt directly, and purges all earlier versions.
+    Removed,
+    /// A member runs release 0.2.0. Rewrites every file, and encrypts later ones directly to the members too.
+    Rewrite,
+}
+
+/// Who can decrypt the files that are written now.
+struct Audience {
+    /// The members, the owner first.
+    readers: Vec<ReaderId>,
+    /// How many of them a file is encrypted to directly.
+    direct: usize,
+    /// Whether the store can hold wrapped keys.
+    wraps: bool,
+}
+
+impl Audience {
+    fn encrypt(&self, plain: &[u8]) -> Result<RecordFile, ClientError> {
+        let (stored, key) = FileKey::encrypt(&self.readers[..self.direct], plain)?;
+        Ok(RecordFile { stored, key })
+    }
+}
+
+/// A record's stored file.
+struct RecordFile {
+    stored: Vec<u8>,
+    key: FileKey,
+}
+
+/// A file that has been decrypted.
+struct Opened {
+    id: FileId,
+    file: RecordFile,
+    /// The salt, followed by the content.
+    plain: Vec<u8>,
+}
+
+fn altered() -> PrivateError {
+    error(
+        ErrorCode::Corrupt,
+        "the stored file does not match its commitment",
+        "a writer of the bucket has replaced it",
+    )
+}
 
 /// Why an operation on private records failed.
 #[derive(Debug, thiserror::Error)]
@@ -140,32 +203,63 @@ impl<'a> PrivateRecords<'a> {
         })
     }
 
-    fn object(&self, id: &[u8; 32]) -> Result<ObjectName, PrivateError> {
-        let name = ObjectName::new(format!("private/{}/{}.age", self.name, Hex(*id)));
+    fn named(&self, name: &str) -> Result<ObjectName, PrivateError> {
+        let name = ObjectName::new(format!("private/{}/{name}", self.name));
         Ok(name.map_err(|why| ClientError::from(RpcError::internal(why)))?)
     }
 
-    async fn readers(&self) -> Result<Vec<ReaderId>, PrivateError> {
+    fn object(&self, id: &[u8; 32]) -> Result<ObjectName, PrivateError> {
+        self.named(&format!("{}.age", Hex(*id)))
+    }
+
+    /// Makes the collection's new files immutable, from feature level 7 on. Members other than the owner then need
+    /// release 0.3.0 to read them.
+    ///
+    /// # Errors
+    ///
+    /// As [`Client::put`].
+    pub async fn make_immutable(&self) -> Result<(), PrivateError> {
+        let options = PutOptions {
+            object: Some((self.bucket.clone(), self.named(IMMUTABLE)?)),
+            ..PutOptions::default()
+        };
+        Ok(self.store.put(&mut &[][..], &options).await.map(drop)?)
+    }
+
+    async fn audience(&self) -> Result<Audience, PrivateError> {
         let mut readers = Vec::new();
         for member in &self.collection.members {
             readers.push(self.chain.reader_of(member).await?);
         }
-        Ok(readers)
+        let wraps = self.store.supports_attributes().await?;
+        let is_immutable =
+            match self.store.manifest(&Source::Object(self.bucket.clone(), self.named(IMMUTABLE)?)).await {
+                Err(missing) if missing.code() == ErrorCode::NotFound => false,
+                found => found.map(|_| wraps)?,
+            };
+        Ok(Audience { direct: if is_immutable { 1 } else { readers.len() }, readers, wraps })
     }
 
     async fn write(
         &self,
         id: &[u8; 32],
-        (readers, plain): (&[ReaderId], &[u8]),
+        audience: &Audience,
+        file: &RecordFile,
         condition: Condition,
     ) -> Result<(), PrivateError> {
-        let file = ReaderId::encrypt(readers, plain).map_err(ClientError::from)?;
         let options = PutOptions {
             object: Some((self.bucket.clone(), self.object(id)?)),
             condition,
             ..PutOptions::default()
         };
-        Ok(self.store.put(&mut &file[..], &options).await.map(drop)?)
+        if !audience.wraps {
+            return Ok(self.store.put(&mut &file.stored[..], &options).await.map(drop)?);
+        }
+        let wrapped = file.key.wrap(&audience.readers).map_err(ClientError::from)?;
+        let attributes = Attributes { etag: String::new(), headers: vec![(WRAPPED_KEY.into(), wrapped)] };
+        let mut writer = self.store.writer(options).await?;
+        writer.write(&file.stored).await?;
+        Ok(writer.finish(Purpose::Object, attributes).await.map(drop)?)
     }
 
     /// Encrypts `content` to the members, stores it durably, and returns its id. Then send
@@ -185,16 +279,21 @@ impl<'a> PrivateRecords<'a> {
         let salt = wmall_base::random::bytes();
         let id =
             commitment(&self.chain.genesis().id().0.0, (&self.name, &self.key.account()), &salt, content);
-        self.write(&id, (&self.readers().await?, &[&salt, content].concat()), Condition::Absent)
+        let audience = self.audience().await?;
+        self.write(&id, &audience, &audience.encrypt(&[&salt, content].concat())?, Condition::Absent)
             .await
             .map(|()| id)
     }
 
-    /// Returns a record's salt followed by its content, and the file that held them.
-    async fn read_file(&self, id: &[u8; 32]) -> Result<(Vec<u8>, FileId), PrivateError> {
+    /// Returns a record, proven.
+    async fn record(&self, id: &[u8; 32]) -> Result<PrivateRecord, PrivateError> {
         let record = self.chain.latest_entry(&RECORDS, &record_position(self.collection.number, id)).await?;
         let none = || ChainError::NotFound(format!("collection {:?} has no record {}", self.name, Hex(*id)));
-        let record = record.filter(|record| record.id == *id).ok_or_else(none)?;
+        Ok(record.filter(|record| record.id == *id).ok_or_else(none)?)
+    }
+
+    async fn read_file(&self, id: &[u8; 32]) -> Result<Opened, PrivateError> {
+        let record = self.record(id).await?;
         if record.purged_ms.is_some() {
             return Err(error(
                 ErrorCode::NotFound,
@@ -202,35 +301,34 @@ impl<'a> PrivateRecords<'a> {
                 "only its commitment remains",
             ));
         }
-        let download = self.store.get(&Source::Object(self.bucket.clone(), self.object(id)?), None).await?;
-        let altered = || {
-            error(
-                ErrorCode::Corrupt,
-                "the stored file does not match its commitment",
-                "a writer of the bucket has replaced it",
-            )
-        };
-        let (file, mut stored) = (download.manifest().id(), Vec::new());
+        let (download, attributes) = self.store.get_with_attributes(&self.bucket, &self.object(id)?).await?;
+        let opened = self.decrypt(download, attributes.header(WRAPPED_KEY)).await?;
+        if self.commitment(&record.author, &opened) == Some(*id) { Ok(opened) } else { Err(altered()) }
+    }
+
+    fn commitment(&self, author: &AccountId, opened: &Opened) -> Option<[u8; 32]> {
+        let (salt, content) = opened.plain.split_first_chunk()?;
+        Some(commitment(&self.chain.genesis().id().0.0, (&self.name, author), salt, content))
+    }
+
+    async fn decrypt(&self, download: Download, wrapped: Option<&[u8]>) -> Result<Opened, PrivateError> {
         if download.length() > MAX_PRIVATE_BYTES + MAX_OVERHEAD {
             return Err(altered());
         }
+        let id = download.manifest().id();
+        let mut stored = Vec::new();
         download.copy_to(&mut stored, None).await?;
-        let plain = ReaderKey::of_account(self.key).decrypt(&stored).ok_or_else(|| {
-            error(
-                ErrorCode::Denied,
-                "the record is not encrypted to this account",
-                "the collection's owner must run `wmall private grant` for it",
-            )
-        })?;
-        let chain = self.chain.genesis().id().0.0;
-        match plain.split_first_chunk() {
-            Some((salt, content))
-                if commitment(&chain, (&self.name, &record.author), salt, content) == *id =>
-            {
-                Ok((plain, file))
-            }
-            _ => Err(altered()),
-        }
+        let reader = ReaderKey::of_account(self.key);
+        let key = FileKey::of(&stored, &reader)
+            .or_else(|| FileKey::from_wrapped(wrapped?, &reader))
+            .ok_or_else(|| {
+                error(
+                    ErrorCode::Denied,
+                    "the record is not encrypted to this account",
+                    "the collection's owner must run `wmall private grant` for it",
+                )
+            })?;
+        Ok(Opened { id, plain: key.decrypt(&stored).ok_or_else(altered)?, file: RecordFile { stored, key } })
     }
 
     /// Returns a record's content, checked against its commitment.
@@ -239,7 +337,7 @@ impl<'a> PrivateRecords<'a> {
     ///
     /// `NotFound` if it was purged, `Denied` if it is for other readers, `Corrupt` if its file was replaced.
     pub async fn read(&self, id: &[u8; 32]) -> Result<Vec<u8>, PrivateError> {
-        Ok(self.read_file(id).await?.0.split_off(32))
+        Ok(self.read_file(id).await?.plain.split_off(32))
     }
 
     /// Returns a file that proves a record's content to anyone; see [`Disclosure::verify`].
@@ -248,7 +346,7 @@ impl<'a> PrivateRecords<'a> {
     ///
     /// As [`Self::read`].
     pub async fn disclose(&self, id: &[u8; 32]) -> Result<Vec<u8>, PrivateError> {
-        let (plain, _) = self.read_file(id).await?;
+        let plain = self.read_file(id).await?.plain;
         let proof = self
             .chain
             .proof_file(&[Claim::PrivateRecord { collection: self.collection.number, id: *id }])
@@ -259,17 +357,52 @@ impl<'a> PrivateRecords<'a> {
         Ok(file)
     }
 
-    /// Encrypts every record again, to the current members. Returns how many there were, and passes the ones that cannot
-    /// be read or replaced to `failed`.
+    /// Like [`Self::regrant`] with [`Regrant::Removed`], which is safe after any change of members.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::regrant`].
+    pub async fn reencrypt(&self, failed: impl FnMut([u8; 32], PrivateError)) -> Result<u64, PrivateError> {
+        self.regrant(Regrant::Removed, failed).await
+    }
+
+    /// Stores a record again, for the audience.
+    async fn pass_on(
+        &self,
+        id: &[u8; 32],
+        opened: Opened,
+        audience: &Audience,
+        why: Regrant,
+        condition: Condition,
+    ) -> Result<(), PrivateError> {
+        let is_kept = audience.wraps
+            && match why {
+                Regrant::Added => true,
+                Regrant::Removed => audience.direct == 1 && FileKey::direct_readers(&opened.file.stored) == 1,
+                Regrant::Rewrite => false,
+            };
+        let file = if is_kept { opened.file } else { audience.encrypt(&opened.plain)? };
+        self.write(id, audience, &file, condition).await?;
+        if why == Regrant::Removed { self.purge_versions(&self.object(id)?).await } else { Ok(()) }
+    }
+
+    /// Gives the keys of all records to exactly the current members. Returns how many records there were, and passes
+    /// the ones that cannot be read or replaced to `failed`.
     ///
     /// # Errors
     ///
     /// Fails if the chain or the store is unreachable. It is safe to repeat.
-    pub async fn reencrypt(
+    pub async fn regrant(
         &self,
+        why: Regrant,
         mut failed: impl FnMut([u8; 32], PrivateError),
     ) -> Result<u64, PrivateError> {
-        let (readers, mut after, mut count) = (self.readers().await?, None, 0);
+        if why == Regrant::Rewrite {
+            self.remove(&self.named(IMMUTABLE)?).await?;
+        }
+        let audience = self.audience().await?;
+        let mut after = None;
+        let mut count = 0;
         loop {
             let page = self.chain.private_records(&self.collection, after).await?;
             let Some(last) = page.last() else { return Ok(count) };
@@ -277,8 +410,9 @@ impl<'a> PrivateRecords<'a> {
             for PrivateRecord { id, .. } in page.iter().filter(|record| record.purged_ms.is_none()) {
                 // The condition keeps a record that is purged meanwhile from coming back.
                 let again = async {
-                    let (plain, file) = self.read_file(id).await?;
-                    self.write(id, (&readers, &plain), Condition::Match(file)).await
+                    let opened = self.read_file(id).await?;
+                    let condition = Condition::Match(opened.id);
+                    self.pass_on(id, opened, &audience, why, condition).await
                 };
                 match again.await {
                     Ok(()) => count += 1,
@@ -297,11 +431,23 @@ impl<'a> PrivateRecords<'a> {
     ///
     /// `Denied` if the bucket has an undelete period and the client lacks the `admin` scope, `Locked` under retention.
     pub async fn delete(&self, id: &[u8; 32]) -> Result<(), PrivateError> {
-        let (bucket, name) = (&self.bucket, self.object(id)?);
-        match self.store.remove(bucket.clone(), name.clone(), Condition::None, false).await {
-            Err(missing) if missing.code() == ErrorCode::NotFound => {}
-            removed => removed?,
+        let name = self.object(id)?;
+        self.remove(&name).await?;
+        self.purge_versions(&name).await
+    }
+
+    async fn remove(&self, name: &ObjectName) -> Result<(), PrivateError> {
+        match self.store.remove(self.bucket.clone(), name.clone(), Condition::None, false).await {
+            Err(missing) if missing.code() == ErrorCode::NotFound => Ok(()),
+            removed => Ok(removed?),
         }
-        Ok(self.store.purge_versions(bucket, &name).await?)
+    }
+
+    async fn purge_versions(&self, name: &ObjectName) -> Result<(), PrivateError> {
+        let Err(error) = self.store.purge_versions(&self.bucket, name).await else { return Ok(()) };
+        // Without an undelete period, the versions expire by themselves within seconds.
+        let expires = error.code() == ErrorCode::Denied
+            && self.store.bucket(self.bucket.clone()).await?.rules.undelete_ms == 0;
+        if expires { Ok(()) } else { Err(error.into()) }
     }
 }

@@ -197,7 +197,9 @@ impl ChainClient {
         // The first round skips lagging validators, which would check against stale state. It also skips followers
         // while other nodes remain, since a node that has just lost its seat can no longer relay.
         if tries < count && status.is_behind() || tries + 1 < count && status.seat.is_none() {
-            return Err(ChainError::Refused(format!("{validator} is lagging behind the other validators")));
+            let why =
+                if status.is_behind() { "is lagging behind the other validators" } else { "has no seat" };
+            return Err(ChainError::Refused(format!("{validator} {why}")));
         }
         Ok((client, status))
     }

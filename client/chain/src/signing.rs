@@ -2,7 +2,8 @@
 //!
 //! A transaction's id covers its sender, lane, nonce, expiry time, fee limit and body. Two equal payments would
 //! share an id if all of these matched, and only one would be paid. Each call therefore gets its own expiry time:
-//! its remainder modulo [`SLOTS`] comes from a counter with a random start, not from the clock.
+//! its remainder modulo [`SLOTS`] comes from a counter, not from the clock. A secret permutation hides the counter,
+//! which would link the accounts of one process.
 
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::sync::{Arc, LazyLock};
@@ -24,11 +25,19 @@ use crate::ChainClient;
 pub(crate) const VALID_MS: u64 = 120_000;
 const SLOTS: u64 = 1 << 16;
 
-/// Returns the first time at or after `earliest` whose remainder modulo [`SLOTS`] is this process's next
-/// counter value.
+/// Permutes the 16-bit numbers, with a Feistel network.
+fn permute(key: &[u8; 32], number: u16) -> u16 {
+    let round = |[left, right]: [u8; 2], round| {
+        [right, left ^ blake3::keyed_hash(key, &[round, right]).as_bytes()[0]]
+    };
+    u16::from_le_bytes((0..10).fold(number.to_le_bytes(), round))
+}
+
+/// Returns the first time at or after `earliest` whose remainder modulo [`SLOTS`] is this process's next slot.
 fn unique_time(earliest: u64) -> u64 {
-    static NEXT: LazyLock<AtomicU16> = LazyLock::new(|| AtomicU16::new(u16::from_le_bytes(random::bytes())));
-    let slot = u64::from(NEXT.fetch_add(1, Ordering::Relaxed));
+    static KEY: LazyLock<[u8; 32]> = LazyLock::new(random::bytes);
+    static NEXT: AtomicU16 = AtomicU16::new(0);
+    let slot = u64::from(permute(&KEY, NEXT.fetch_add(1, Ordering::Relaxed)));
     earliest + (slot + SLOTS - earliest % SLOTS) % SLOTS
 }
 
@@ -241,6 +250,12 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
+
+    #[test]
+    fn consecutive_expiry_times_are_unrelated() {
+        let steps = (0..200).map(|_| unique_time(0).wrapping_sub(unique_time(0)));
+        assert!(BTreeSet::from_iter(steps).len() > 180);
+    }
 
     #[test]
     fn expiry_times_differ_whether_the_clock_stands_or_moves_back() {

@@ -26,10 +26,8 @@ pub(crate) fn time(ms: u64) -> SystemTime {
     UNIX_EPOCH + Duration::from_millis(ms)
 }
 
-/// Returns the ETag of an object. Without a stored one it has the form of a multipart ETag, so that clients do not
-/// compare it with an MD5.
 pub(crate) fn etag(stored: Option<String>, file: FileId) -> String {
-    stored.unwrap_or_else(|| format!("{file}-1"))
+    stored.unwrap_or_else(|| Attributes::default_etag(file))
 }
 
 pub(crate) fn etag_of(attributes: Option<&Attributes>, file: FileId) -> String {
@@ -62,11 +60,7 @@ pub(crate) fn from_request(headers: &HeaderMap) -> S3Result<Attributes> {
 }
 
 pub(crate) fn get(attributes: &Attributes, name: &str) -> Option<String> {
-    attributes
-        .headers
-        .iter()
-        .find(|(stored, _)| stored == name)
-        .map(|(_, value)| String::from_utf8_lossy(value).into())
+    attributes.header(name).map(|value| String::from_utf8_lossy(value).into())
 }
 
 pub(crate) fn checksum(attributes: &Attributes) -> Option<Sum> {

@@ -3,7 +3,7 @@
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
-use http::Extensions;
+use http::{Extensions, HeaderMap, Uri};
 use s3s::auth::Credentials;
 use s3s::{S3Error, S3Result, s3_error};
 
@@ -13,6 +13,7 @@ use wmall_proto::{BucketName, ObjectName};
 use crate::config::Config;
 use crate::content::Content;
 use crate::error::IntoS3;
+use crate::hosts::Hosts;
 use crate::memory::{self, Lease, Memory};
 use crate::objects::{Manifests, Object};
 use crate::observe::Observer;
@@ -24,6 +25,7 @@ pub(crate) struct Gateway {
     pub(crate) manifests: Manifests,
     pub(crate) memory: Memory,
     pub(crate) region: String,
+    pub(crate) hosts: Hosts,
     pub(crate) observer: Observer,
     /// Whether the metadata nodes reject the certificate of this gateway.
     pub(crate) is_rejected: AtomicBool,
@@ -37,6 +39,7 @@ impl Gateway {
             manifests: Manifests::new(memory.clone()),
             sessions: Sessions::new(store),
             memory,
+            hosts: Hosts::new(config.domain.as_ref().map(ToString::to_string)),
             region: config.region.clone(),
             observer,
             is_rejected: AtomicBool::new(false),
@@ -75,6 +78,12 @@ impl Call {
         Ok(())
     }
 
+    /// Rejects a request that may mean something other than the operation to which it was routed.
+    pub(crate) async fn check_understood(&self, operation: &str, uri: &Uri, headers: &HeaderMap) -> S3Result {
+        crate::accepted::check(operation, uri, headers)?;
+        self.gateway.hosts.check(&self.gateway.sessions.anonymous, headers, uri.path()).await
+    }
+
     /// Returns the client that has the caller's rights.
     pub(crate) fn client(&self) -> &Client {
         self.session.get().map_or(&self.gateway.sessions.anonymous, |session| &session.client)
@@ -82,10 +91,13 @@ impl Call {
 
     pub(crate) async fn object(&self, (bucket, name): &(BucketName, ObjectName)) -> S3Result<Object> {
         let found = self.client().describe(bucket, name).await.s3()?;
-        self.gateway
-            .manifests
-            .complete(self.client(), found, self.client().seal_keys(bucket).await.s3()?)
+        let keys = self
+            .client()
+            .seal_keys(bucket)
             .await
+            .s3()?
+            .map(|keys| keys.for_object(found.attributes.as_ref()));
+        self.gateway.manifests.complete(self.client(), found, keys).await
     }
 
     /// Takes `bytes` from the memory budget until the response is sent.

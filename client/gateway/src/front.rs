@@ -12,19 +12,16 @@ use std::time::Instant;
 use bytes::Bytes;
 use http::{Method, Request, Response};
 use hyper::body::{Frame, Incoming, SizeHint};
-use percent_encoding::percent_decode_str;
-use s3s::host::{S3Host, VirtualHost};
 use s3s::service::{S3Service, S3ServiceBuilder};
 use s3s::{Body, S3Result, StdError, s3_error};
 use tokio_util::sync::CancellationToken;
 
 use crate::attributes::set;
-use crate::conditions::header;
-use crate::config::Config;
 use crate::context::{Call, Gateway};
 use crate::guard::{self, Query};
+use crate::hosts::CID_BUCKET;
 use crate::observe::Access;
-use crate::read::{CID_BUCKET, Read, Reads};
+use crate::read::{Read, Reads};
 use crate::request_body::Content;
 use crate::{request_body, s3};
 
@@ -33,34 +30,6 @@ use crate::{request_body, s3};
 pub(crate) struct Activity {
     pub(crate) busy: AtomicBool,
     pub(crate) evicted: CancellationToken,
-}
-
-/// Resolves `BUCKET.domain`. Any other host uses path-style addressing.
-#[derive(Clone)]
-struct Hosts(Option<String>);
-
-impl Hosts {
-    fn bucket(&self, host: &str) -> Option<String> {
-        let host = host.split(':').next()?.to_lowercase();
-        Some(host.strip_suffix(self.0.as_deref()?)?.strip_suffix('.')?.into())
-    }
-
-    /// Returns the bucket that a request addresses, and the key if a slash follows the bucket. `s3s` rejects a path
-    /// that is not UTF-8.
-    fn place(&self, headers: &http::HeaderMap, path: &str) -> (String, Option<String>) {
-        let path = percent_decode_str(path.strip_prefix('/').unwrap_or(path)).decode_utf8_lossy();
-        match (header(headers, "host").and_then(|host| self.bucket(host)), path.split_once('/')) {
-            (Some(bucket), _) => (bucket, Some(path.into())),
-            (None, Some((bucket, key))) => (bucket.into(), Some(key.into())),
-            (None, None) => (path.into(), None),
-        }
-    }
-}
-
-impl S3Host for Hosts {
-    fn parse_host_header<'a>(&'a self, host: &'a str) -> S3Result<VirtualHost<'a>> {
-        Ok(self.bucket(host).into_iter().fold(VirtualHost::new(host), VirtualHost::with_bucket))
-    }
 }
 
 struct Names;
@@ -73,15 +42,13 @@ impl s3s::validation::NameValidation for Names {
 
 pub(crate) struct Front {
     gateway: Arc<Gateway>,
-    hosts: Hosts,
     service: S3Service,
     /// The next request id. It starts at a random number, so that gateways do not share ids.
     next_id: AtomicU64,
 }
 
 impl Front {
-    pub(crate) fn new(gateway: Arc<Gateway>, config: &Config) -> Self {
-        let hosts = Hosts(config.domain.as_ref().map(ToString::to_string));
+    pub(crate) fn new(gateway: Arc<Gateway>) -> Self {
         let mut limits = s3s::config::S3Config::default();
         limits.xml_max_body_size = s3::MAX_XML_BYTES as usize;
         let mut service = S3ServiceBuilder::new(s3::Operations);
@@ -89,11 +56,10 @@ impl Front {
         service.set_auth(s3::Keys(gateway.clone()));
         service.set_access(s3::Operations);
         service.set_route(Reads);
-        service.set_host(hosts.clone());
+        service.set_host(gateway.hosts.clone());
         service.set_validation(Names);
         Self {
             gateway,
-            hosts,
             service: service.build(),
             next_id: u64::from_le_bytes(wmall_runtime::random::bytes()).into(),
         }
@@ -141,7 +107,7 @@ impl Front {
     async fn dispatch(&self, request: Request<Incoming>, call: &Arc<Call>) -> S3Result<Response<Body>> {
         let (mut head, body) = request.into_parts();
         let query = Query::parse(head.uri.query().unwrap_or_default());
-        let (bucket, key) = self.hosts.place(&head.headers, head.uri.path());
+        let (bucket, key) = self.gateway.hosts.place(&head.headers, head.uri.path());
         let content = match (&head.method, key.as_deref()) {
             (&Method::POST, _) if query.get("uploadId").is_some() => Content::Completion,
             (&Method::PUT, Some(key)) if !key.is_empty() => Content::Object,

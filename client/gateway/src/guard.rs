@@ -28,7 +28,7 @@ const PARAMETERS: [&str; 12] = [
     "user-agent",
 ];
 /// Prefixes of the headers that ask for an unsupported feature.
-const UNSUPPORTED: [(&str, &str); 9] = [
+pub(crate) const UNSUPPORTED: [(&str, &str); 9] = [
     ("x-amz-server-side-encryption", "server-side encryption"),
     ("x-amz-copy-source-server-side-encryption", "server-side encryption"),
     ("x-amz-object-lock-", "Object Lock; use `wmall bucket set --retain`"),

@@ -51,7 +51,13 @@ impl Heartbeat {
             let report = GatewayReport {
                 failed: total - totals[0].1,
                 identity: identity.map(|peer| validity(peer.issued_ms, peer.expires_ms)).unwrap_or_default(),
-                https: self.tls.as_mut().and_then(|tls| validity_of(tls.certificate())),
+                https: self.tls.as_mut().and_then(|tls| {
+                    if tls.has_invalid_files() {
+                        Some(Validity::default())
+                    } else {
+                        validity_of(tls.certificate())
+                    }
+                }),
             };
             let (mapped, reported) =
                 tokio::join!(self.store.current_topology(), self.store.report_gateway(Some(report)));

@@ -7,6 +7,7 @@
 
 #![warn(missing_docs)]
 
+mod accepted;
 mod attributes;
 mod aws_chunked;
 mod conditions;
@@ -18,6 +19,7 @@ mod error;
 mod front;
 mod guard;
 mod heartbeat;
+mod hosts;
 mod index;
 mod memory;
 mod node;

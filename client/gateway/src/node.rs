@@ -93,7 +93,7 @@ pub fn run(config: Config, shutdown: Shutdown) -> Running<RunError> {
         // Leave file descriptors for everything else.
         let connections = (file_limit as usize * 3 / 4).min(server::MAX_CONNECTIONS);
         let limits = (connections, Duration::from_millis(config.drain_ms));
-        server::serve(listener, tls()?, Front::new(gateway, &config), limits, shutdown).await;
+        server::serve(listener, tls()?, Front::new(gateway), limits, shutdown).await;
         drop(heartbeat);
         let _ = tokio::time::timeout(GOODBYE_TIMEOUT, store.report_gateway(None)).await;
         store.close().await;

@@ -15,11 +15,10 @@ use crate::content::Budget;
 use crate::context::{Call, bucket_name, place};
 use crate::error::IntoS3;
 use crate::guard::Query;
+use crate::hosts::CID_BUCKET;
 use crate::objects::Object;
 use crate::{content, digests, index};
 
-/// First component of the path of a file by id. It is not a valid bucket name.
-pub(crate) const CID_BUCKET: &str = "_cid";
 /// Parameters that select another S3 operation on an object.
 const OTHER_OPERATIONS: [&str; 7] =
     ["acl", "attributes", "legal-hold", "retention", "tagging", "torrent", "uploadId"];
@@ -50,7 +49,13 @@ impl S3Route for Reads {
     }
 
     async fn check_access(&self, request: &mut S3Request<Body>) -> S3Result {
-        Call::of(&request.extensions)?.sign_in(request.credentials.as_ref()).await
+        let call = Call::of(&request.extensions)?;
+        call.sign_in(request.credentials.as_ref()).await?;
+        // Browsers and proxies add parameters and headers of their own to plain HTTP.
+        if request.credentials.is_none() {
+            return Ok(());
+        }
+        call.check_understood("GetObject", &request.uri, &request.headers).await
     }
 
     async fn call(&self, request: S3Request<Body>) -> S3Result<S3Response<Body>> {

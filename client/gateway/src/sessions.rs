@@ -51,7 +51,7 @@ impl Sessions {
         let invalid = || {
             s3_error!(
                 InvalidAccessKeyId,
-                "the access key is unknown, expired or revoked; `wmall key create` makes one"
+                "the access key is unknown, expired, revoked, or on hold after a restore; ask the operator"
             )
         };
         let id: KeyId = key.parse().map_err(|_| invalid())?;

@@ -14,8 +14,8 @@ const BEHIND = ["", "negotiating", "updating", "diverged", "forked"];
 
 /** The validator lacks state that the client has already seen. */
 export class Lagging extends WmallError {
-  constructor({ address }: Validator) {
-    super("unreachable", `${address} is lagging behind the other validators`);
+  constructor({ address }: Validator, why = "is lagging behind the other validators") {
+    super("unreachable", `${address} ${why}`);
   }
 }
 

@@ -6,7 +6,7 @@
  * the validator that sent it still has the signed transaction.
  */
 
-import { randomInt } from "node:crypto";
+import { createHmac, randomBytes, randomInt } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { equalBytes } from "@noble/curves/utils.js";
 import { base64, hex } from "@scure/base";
@@ -30,8 +30,22 @@ const BLOCK_PAGE = 16;
 /** The last of the 16 lanes is reserved for the validators' system transactions. */
 const LANES = 15;
 const SLOTS = 1 << 16;
-/** The remainder of the last expiry time. It gives equal payments different ids. */
-let slot = randomInt(SLOTS);
+const slotKey = randomBytes(32);
+let counter = 0;
+
+/**
+ * Returns the remainder of the next expiry time. It gives equal payments different ids. A secret permutation hides the
+ * counter, which would link the accounts of one process.
+ */
+export function nextSlot(): number {
+  let slot = counter++ % SLOTS;
+  for (let round = 0; round < 10; round++) {
+    const right = slot & 0xff;
+    const mask = createHmac("sha256", slotKey).update(Uint8Array.of(round, right)).digest().readUInt8(0);
+    slot = (right << 8) | ((slot >> 8) ^ mask);
+  }
+  return slot;
+}
 
 interface Attempt {
   unsigned: Unsigned;
@@ -48,14 +62,13 @@ async function prepare({ validator, status }: Peer, chain: Uint8Array, keys: Key
   const nonce = (await validator.call("account", [keys[0].address, null])).nonces[lane];
   check(Number.isSafeInteger(nonce) && nonce >= 0, "the nonce is out of range");
   const earliest = Math.min(Math.max(now, status.block_time_ms), now + MAX_VALID_MS) + VALID_MS;
-  slot = (slot + 1) % SLOTS;
   const unsigned: Unsigned = {
     version: 1,
     chain,
     sender: keys[0].address,
     lane,
     nonce: BigInt(nonce),
-    valid_until_ms: BigInt(earliest + ((slot + SLOTS - (earliest % SLOTS)) % SLOTS)),
+    valid_until_ms: BigInt(earliest + ((nextSlot() + SLOTS - (earliest % SLOTS)) % SLOTS)),
     max_fee: 0n,
     fee_payer: keys[1]?.address ?? null,
     signatures: keys.length,
@@ -174,7 +187,7 @@ class Delivery {
         // A node that has just lost its seat can no longer relay, so followers come last.
         if ((peer.isBehind && tries < count) || (peer.status.seat === null && tries + 1 < count)) {
           this.isBusy = true;
-          throw new Lagging(peer.validator);
+          throw new Lagging(peer.validator, peer.isBehind ? undefined : "has no seat");
         }
         await this.submit(peer);
         if (this.isTaken) {

@@ -59,6 +59,11 @@ const FORKED: &str = "the chain has forked: ";
 const CHANGED: &str = " changed while it was read";
 
 impl ChainError {
+    /// Whether the transaction that failed with this error may still execute.
+    pub fn is_in_doubt(&self) -> bool {
+        matches!(self, Self::Timeout { .. }) || self.is_unconfirmed()
+    }
+
     pub(crate) fn unconfirmed(negative: &Self, witnesses: usize, needed: usize) -> Self {
         Self::NotProven(format!(
             "{UNCONFIRMED}{negative} ({needed} validators must confirm this, and {witnesses} did)"

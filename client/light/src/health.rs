@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use wmall_proto::Address;
-use wmall_proto::health::{CHAIN_HALTS, CODES, Finding, GATEWAY_CHECKS, Severity};
+use wmall_proto::health::{ACCESS_HELD, CHAIN_HALTS, CODES, Finding, GATEWAY_CHECKS, Severity};
 
 use wmall_base::human::{show_bytes, show_ms};
 use wmall_chain_base::StatusView;
@@ -285,7 +285,12 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
 /// Returns the codes of all health findings: the storage cluster's, the ledger's, and the gateways'.
 pub fn finding_codes() -> Vec<&'static str> {
     let of_chain = CHAIN_CHECKS.iter().map(|promise| promise.code);
-    CODES.into_iter().chain(of_chain).chain(GATEWAY_CHECKS.iter().map(|check| check.code)).collect()
+    CODES
+        .into_iter()
+        .chain(of_chain)
+        .chain(GATEWAY_CHECKS.iter().map(|check| check.code))
+        .chain([ACCESS_HELD])
+        .collect()
 }
 
 /// Runs all of [`CHAIN_CHECKS`] on the result of `ChainClient::statuses`, and

@@ -302,6 +302,24 @@ impl Client {
         self.administer(UserCommand::AllowDeletion { force }).await
     }
 
+    /// Returns whether access keys and public buckets are on hold after a restore. Requires feature level 7.
+    ///
+    /// # Errors
+    ///
+    /// Only the [common errors](Client#errors).
+    pub async fn is_access_held(&self) -> Result<bool, ClientError> {
+        Ok(self.inner.read(Query::AccessHeld).await? == QueryReply::AccessHeld(true))
+    }
+
+    /// Lets access keys and public buckets work again after a restore.
+    ///
+    /// # Errors
+    ///
+    /// `Unsupported` below feature level 7.
+    pub async fn allow_access(&self) -> Result<(), ClientError> {
+        self.administer(UserCommand::AllowAccess).await
+    }
+
     /// Adds a metadata node that is running, empty and configured with `join = true`. Returns once it is a
     /// voter.
     ///

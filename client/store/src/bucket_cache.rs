@@ -4,12 +4,11 @@ use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use data_encoding::BASE64_NOPAD;
 use wmall_proto::attributes::Attributes;
 use wmall_proto::file::ListEntry;
 use wmall_proto::{BucketName, ErrorCode, PoolId, RpcError};
 
-use crate::seal::{SealKeys, content_size};
+use crate::seal::{SealKeys, Subject, content_size};
 
 const MAX_BUCKETS: usize = 4096;
 /// How long a client may go on with a key that has been rotated.
@@ -43,27 +42,25 @@ impl Place {
         }
     }
 
-    /// Encrypts the ETag and the headers' values. An MD5 or a checksum would let anyone confirm a guess of the content.
-    pub(crate) fn seal(&self, mut attributes: Attributes) -> Result<Attributes, RpcError> {
+    pub(crate) fn seal(&self, attributes: Attributes) -> Result<Attributes, RpcError> {
         let Some(keys) = self.keys()? else { return Ok(attributes) };
-        attributes.etag = BASE64_NOPAD.encode(&keys.seal(attributes.etag.as_bytes())?);
-        for (_, value) in &mut attributes.headers {
-            *value = keys.seal(value)?;
-        }
-        Ok(attributes)
+        keys.seal_attributes(attributes, None)
     }
 
-    /// Undoes [`Self::seal`].
-    pub(crate) fn open(&self, mut attributes: Attributes) -> Result<Attributes, RpcError> {
+    pub(crate) fn open(
+        &self,
+        attributes: Attributes,
+        subject: Option<Subject<'_>>,
+    ) -> Result<Attributes, RpcError> {
         let Some(keys) = self.keys()? else { return Ok(attributes) };
-        let etag = BASE64_NOPAD.decode(attributes.etag.as_bytes());
-        let etag =
-            etag.map_err(|_| RpcError::new(ErrorCode::Corrupt, "the object was stored without encryption"))?;
-        attributes.etag = String::from_utf8_lossy(&keys.open(&etag)?).into();
-        for (_, value) in &mut attributes.headers {
-            *value = keys.open(value)?.into();
-        }
-        Ok(attributes)
+        keys.open_attributes(attributes, subject)
+    }
+
+    /// Returns whether a stored ETag was sealed with a key that this client lacks, as just after a rotation.
+    pub(crate) fn lacks_key_of(&self, etag: &str) -> bool {
+        let attributes = || Attributes { etag: etag.into(), headers: Vec::new() };
+        matches!(self.sealed, Some(Ok(_)))
+            && self.open(attributes(), None).is_err_and(|error| error.code == ErrorCode::Denied)
     }
 }
 
@@ -96,7 +93,9 @@ impl BucketCache {
         if entries.len() >= MAX_BUCKETS {
             entries.clear();
         }
-        entries.insert(name.clone(), Entry { place, since, is_refreshing: false });
+        if entries.get(name).is_none_or(|known| known.since <= since) {
+            entries.insert(name.clone(), Entry { place, since, is_refreshing: false });
+        }
     }
 
     pub(crate) fn forget(&self, name: &BucketName) {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use wmall_manifest::{Manifest, verify_slice};
 use wmall_proto::access_key::{AccessKey, KeyGrant, KeyId, Secret};
-use wmall_proto::attributes::{Attributes, Multipart, Part};
+use wmall_proto::attributes::{Attributes, Multipart, Part, Purpose};
 use wmall_proto::challenge::LEAF;
 use wmall_proto::file::ListEntry;
 use wmall_proto::health::{GatewayReport, GatewayStatus};
@@ -19,6 +19,7 @@ use wmall_proto::{BucketName, NodeName, ObjectName, PoolId, UploadId};
 
 use crate::error::ClientError;
 use crate::grants::{Origin, showing};
+use crate::seal::Subject;
 use crate::store::{Client, unexpected};
 
 /// Timeout for reading one leaf. The caller then reads the whole chunk, with hedging.
@@ -106,15 +107,12 @@ impl Client {
         bucket: &BucketName,
         name: &ObjectName,
     ) -> Result<ResolvedObject, ClientError> {
-        self.inner.need_map().await?;
-        let place = self.inner.place(bucket).await?;
-        let mut found = self.inner.resolve(bucket, name).await?;
-        if found.record.file != found.file.id {
-            return Err(unexpected().into());
+        let (found, keys) = self.inner.find(bucket, name, false).await?;
+        let attributes = self.inner.acting_for.and(found.attributes);
+        if self.inner.acting_for.is_some() {
+            keys?;
         }
-        place.correct(&mut found.record.size);
-        let attributes = self.inner.acting_for.and(found.attributes).map(|stored| place.open(stored));
-        Ok(ResolvedObject { attributes: attributes.transpose()?, ..found })
+        Ok(ResolvedObject { attributes, ..found })
     }
 
     /// Like [`Client::list_delimited`], with each object's stored ETag. An empty delimiter groups nothing.
@@ -125,16 +123,22 @@ impl Client {
         after: Option<ObjectName>,
         limit: u32,
     ) -> Result<(Vec<(ListEntry, Option<String>)>, bool), ClientError> {
-        let place = self.inner.place(&bucket).await?;
-        let query =
-            Query::Tagged { bucket, prefix: prefix.into(), delimiter: delimiter.into(), after, limit };
+        let query = Query::Tagged {
+            bucket: bucket.clone(),
+            prefix: prefix.into(),
+            delimiter: delimiter.into(),
+            after,
+            limit,
+        };
         match self.inner.read(query).await? {
             QueryReply::Tagged(mut entries, more) => {
+                let etags = Vec::from_iter(entries.iter().filter_map(|(_, etag)| etag.as_deref()));
+                let place = self.inner.place_for(&bucket, &etags).await?;
                 for (entry, etag) in &mut entries {
                     place.correct_entry(entry);
                     let opened = etag
                         .take()
-                        .and_then(|etag| place.open(Attributes { etag, headers: Vec::new() }).ok());
+                        .and_then(|etag| place.open(Attributes { etag, headers: Vec::new() }, None).ok());
                     *etag = opened.map(|opened| opened.etag);
                 }
                 Ok((entries, more))
@@ -182,14 +186,26 @@ impl Client {
         after: u32,
         limit: u32,
     ) -> Result<(Attributes, Vec<Part>, bool), ClientError> {
-        let place = self.inner.place(&bucket).await?;
-        match self.inner.read(Query::Parts { bucket, upload, after, limit }).await? {
+        match self
+            .inner
+            .read(Query::Parts { bucket: bucket.clone(), upload: upload.clone(), after, limit })
+            .await?
+        {
             QueryReply::Parts(attributes, mut parts, more) => {
+                let all = parts.iter().map(|part| &part.attributes).chain([&attributes]);
+                let etags = Vec::from_iter(all.map(|one| one.etag.as_str()));
+                let place = self.inner.place_for(&bucket, &etags).await?;
                 for part in &mut parts {
+                    let subject = Subject {
+                        bucket: &bucket,
+                        name: &upload.name,
+                        purpose: Purpose::Part(upload.id, part.number),
+                        file: part.file,
+                    };
                     place.correct(&mut part.size);
-                    part.attributes = place.open(std::mem::take(&mut part.attributes))?;
+                    part.attributes = place.open(std::mem::take(&mut part.attributes), Some(subject))?;
                 }
-                Ok((place.open(attributes)?, parts, more))
+                Ok((place.open(attributes, None)?, parts, more))
             }
             _ => Err(unexpected().into()),
         }

@@ -16,6 +16,7 @@ mod gateway;
 mod get;
 mod grants;
 mod identity;
+mod keyring_copy;
 mod latency;
 mod many;
 mod map;
@@ -26,6 +27,7 @@ mod queues;
 mod running;
 mod seal;
 mod sealed;
+mod sealed_objects;
 mod store;
 mod verify;
 
@@ -36,7 +38,9 @@ pub use deprecated::Store;
 pub use error::ClientError;
 pub use get::{Download, Source};
 pub use put::{BeforeCommit, ObjectWriter, PutOptions, PutSummary};
-pub use seal::{Keyring, Opener, ReaderId, ReaderKey, SEGMENT, SealKeys, Sealer, content_size, sealed_size};
+pub use seal::{
+    FileKey, Keyring, Opener, ReaderId, ReaderKey, SEGMENT, SealKeys, Sealer, content_size, sealed_size,
+};
 pub use sealed::KeyringChange;
 pub use store::{Client, Progress};
 pub use verify::{VerifyReport, VerifyTrouble};

@@ -147,7 +147,7 @@ impl Client {
             after = versions.last().cloned();
             count += versions.len() as u64;
             if after.is_some() {
-                self.name(NameCommand::Purge { bucket: bucket.clone(), versions }).await?;
+                self.purge(bucket.clone(), versions).await?;
             }
             if !more {
                 return Ok(count);
@@ -161,16 +161,49 @@ impl Client {
     ///
     /// As [`Client::purge_trash`].
     pub async fn purge_versions(&self, bucket: &BucketName, name: &ObjectName) -> Result<(), ClientError> {
+        self.purge_versions_of(bucket, name, None).await
+    }
+
+    /// Like [`Client::purge_versions`]. With a `file`, deletes only the versions that have this content.
+    ///
+    /// # Errors
+    ///
+    /// As [`Client::purge_trash`].
+    pub async fn purge_versions_of(
+        &self,
+        bucket: &BucketName,
+        name: &ObjectName,
+        file: Option<FileId>,
+    ) -> Result<(), ClientError> {
+        let mut after = None;
         loop {
-            let (page, _) = self.trash(bucket.clone(), name.to_string(), None, 1000).await?;
-            let versions = Vec::from_iter(
-                page.into_iter().filter(|old| old.name == *name).map(|old| (old.name, old.version)),
-            );
-            if versions.is_empty() {
+            let (mut page, more) = self.trash(bucket.clone(), name.to_string(), after, 1000).await?;
+            after = page
+                .last()
+                .filter(|last| more && last.name == *name)
+                .map(|last| (name.clone(), last.version));
+            page.retain(|old| old.name == *name && file.is_none_or(|file| file == old.record.object.file));
+            if !page.is_empty() {
+                self.purge(bucket.clone(), page.into_iter().map(|old| (old.name, old.version)).collect())
+                    .await?;
+            }
+            if after.is_none() {
                 return Ok(());
             }
-            self.name(NameCommand::Purge { bucket: bucket.clone(), versions }).await?;
         }
+    }
+
+    /// Permanently deletes up to 1,000 removed or overwritten versions. Skips those that no longer exist.
+    ///
+    /// # Errors
+    ///
+    /// As [`Client::purge_trash`].
+    pub async fn purge(
+        &self,
+        bucket: BucketName,
+        versions: Vec<(ObjectName, u64)>,
+    ) -> Result<(), ClientError> {
+        self.name(NameCommand::Purge { bucket, versions }).await
     }
 
     /// Adds a name, a noncurrent version or a pin to a stored file, keeping its timestamps from another
@@ -217,7 +250,7 @@ impl Client {
     pub async fn remove_bucket(&self, name: BucketName, purge: bool) -> Result<(), ClientError> {
         self.inner.buckets.forget(&name);
         self.administer(UserCommand::RemoveBucket { name: name.clone(), purge }).await?;
-        self.inner.forget_keyring(&name)
+        self.set_keyring_aside(&name).map(drop)
     }
 
     /// Lists all buckets.

@@ -1,31 +1,29 @@
 //! Sealed buckets: finds a bucket's keys, and changes its keyring.
 //!
 //! The cluster stores the keyring, but is not trusted with it. A reader keeps a copy of the last keyring that it has
-//! opened, and then rejects an older one, one of another signer, and the claim that the bucket is not sealed.
+//! opened, and then rejects an older one, one of another signer, one that lacks a key, and the claim that the bucket is
+//! not sealed.
 
-use std::io::{self, ErrorKind, Write};
+use std::io::{ErrorKind, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use wmall_base::OutFile;
 use wmall_chain_base::KeyFile;
 use wmall_proto::pool::Bucket;
 use wmall_proto::rpc::{Query, QueryReply, UserCommand};
-use wmall_proto::{BucketName, ErrorCode, FileId, RpcError};
+use wmall_proto::{BucketName, ErrorCode, RpcError};
 
 use crate::bucket_cache::Place;
 use crate::error::ClientError;
-use crate::get::Source;
-use crate::seal::{Keyring, ReaderId, ReaderKey, SEGMENT, SealKeys};
+use crate::keyring_copy::{KeyringCopy, Secrets, conflict, error, read_optional, unreadable};
+use crate::seal::{Keyring, ReaderId, ReaderKey, SealKeys, bound_twin, strict_mark};
 use crate::store::{Client, ClientInner, unexpected};
 
 /// Name of the reader key's file in an identity directory.
 const READER_KEY: &str = "reader.key";
 const MAX_READERS: usize = 128;
 const MAX_KEYS: usize = 1024;
-
-type Secrets = Vec<[u8; 32]>;
 
 /// A change of a sealed bucket's keyring.
 #[derive(Debug, Clone)]
@@ -35,28 +33,9 @@ pub enum KeyringChange {
     Add(Vec<ReaderId>),
     /// Removes these readers, if any, and seals new objects with a new key.
     Rotate(Vec<ReaderId>),
-}
-
-fn error(code: ErrorCode, reason: String, hint: impl Into<String>) -> RpcError {
-    RpcError::new(code, reason).hint(hint)
-}
-
-fn unreadable(path: &Path, why: impl std::fmt::Display) -> RpcError {
-    error(
-        ErrorCode::Denied,
-        format!("cannot read {}: {why}", path.display()),
-        "restore the file from a backup",
-    )
-}
-
-/// Reads a file of at most 1 MiB, if it exists.
-fn read_optional(path: &Path) -> Result<Option<Vec<u8>>, RpcError> {
-    let mut bytes = Vec::new();
-    match std::fs::File::open(path).and_then(|file| io::copy(&mut io::Read::take(file, 1 << 20), &mut bytes))
-    {
-        Err(why) if why.kind() == ErrorKind::NotFound => Ok(None),
-        read => read.map(|_| Some(bytes)).map_err(|why| unreadable(path, why)),
-    }
+    /// Makes readers reject every object that is not bound to its name, also those that release 0.2.0 writes later. This
+    /// cannot be undone. [`Client::reencrypt`] binds an existing object.
+    RequireBinding,
 }
 
 /// Returns the key that signs the keyrings that `key` owns.
@@ -137,51 +116,52 @@ impl ClientInner {
 
     /// Returns a bucket's pool and keys, which may be two seconds old.
     pub(crate) async fn place(&self, name: &BucketName) -> Result<Place, RpcError> {
-        if let Some(place) = self.buckets.get(name) {
-            return Ok(place);
+        match self.buckets.get(name) {
+            Some(place) => Ok(place),
+            None => self.current_place(name).await,
         }
+    }
+
+    pub(crate) async fn current_place(&self, name: &BucketName) -> Result<Place, RpcError> {
         let since = Instant::now();
+        // Read the copy first. A concurrent call may update it, and the response would then look outdated.
+        let copy = self.copy(name).read();
         let (Bucket { pool, .. }, keyring) = self.read_bucket(name).await?;
         self.need_pool(pool).await?;
-        let opened = self.open_keyring(name, keyring.as_deref()).transpose();
+        let opened = copy.and_then(|copy| self.open_keyring(name, copy, keyring.as_deref())).transpose();
         let place =
             Place { pool, sealed: opened.map(|opened| opened.map(|(_, _, secrets)| SealKeys::new(secrets))) };
         self.buckets.add(name, place.clone(), since);
         Ok(place)
     }
 
-    fn copy_path(&self, bucket: &BucketName) -> PathBuf {
-        self.identity_dir.join("keyrings").join(bucket.as_str())
+    fn copy<'a>(&self, bucket: &'a BucketName) -> KeyringCopy<'a> {
+        KeyringCopy::of(&self.identity_dir, bucket)
     }
 
     /// Checks the cluster's keyring against the local copy, decrypts it, and updates the copy.
     fn open_keyring(
         &self,
         bucket: &BucketName,
+        copy: Option<Keyring>,
         stored: Option<&[u8]>,
     ) -> Result<Option<(ReaderKey, Keyring, Secrets)>, RpcError> {
-        let (path, keyring) = (self.copy_path(bucket), stored.map(|bytes| parse(bytes, bucket)).transpose()?);
-        let copy = read_optional(&path)?.map(|bytes| Keyring::read(&bytes, bucket.as_str()));
-        let copy = copy
-            .map(|copy| copy.ok_or_else(|| unreadable(&path, "it is not this bucket's keyring")))
-            .transpose()?;
+        let keyring = stored.map(|bytes| parse(bytes, bucket)).transpose()?;
+        let key = if keyring.is_some() { ReaderKey::load(&self.identity_dir)? } else { None };
         let conflict = match (&copy, &keyring) {
             (Some(_), None) => Some("is no longer sealed"),
-            (Some(copy), Some(keyring)) if copy.signer != keyring.signer => {
-                Some("has a keyring of another owner")
-            }
-            (Some(copy), Some(keyring)) if copy.version > keyring.version => Some("has an outdated keyring"),
-            _ => None,
+            (Some(copy), Some(keyring)) => conflict(copy, keyring, key.as_ref()),
+            (None, _) => None,
         };
         if let Some(conflict) = conflict {
             let hint = format!(
-                "put the keyring back with `wmall seal restore {bucket}`; if the bucket was removed on purpose, delete {}",
-                path.display()
+                "after a restore of the metadata, run `wmall seal restore {bucket}`; if the bucket was replaced on \
+                 purpose, run `wmall seal accept {bucket}`"
             );
             return Err(error(ErrorCode::Unsafe, format!("bucket {bucket} {conflict}"), hint));
         }
         let Some((keyring, stored)) = keyring.zip(stored) else { return Ok(None) };
-        let opened = ReaderKey::load(&self.identity_dir)?.and_then(|key| Some((keyring.open(&key)?, key)));
+        let opened = key.and_then(|key| Some((keyring.open(&key)?, key)));
         let (secrets, key) = opened.ok_or_else(|| {
             let hint = format!(
                 "give the output of `wmall seal key` to the owner, who runs `wmall seal add {bucket} KEY`"
@@ -193,27 +173,11 @@ impl ClientInner {
             )
         })?;
         if copy.as_ref() != Some(&keyring)
-            && let Err(error) = self.keep_copy(bucket, stored)
+            && let Err(error) = self.copy(bucket).update(stored, &key)
         {
-            tracing::warn!(%error, file = %path.display(), "cannot keep a copy of the bucket's keyring");
+            tracing::warn!(%error, %bucket, "cannot keep a copy of the bucket's keyring");
         }
         Ok(Some((key, keyring, secrets)))
-    }
-
-    fn keep_copy(&self, bucket: &BucketName, keyring: &[u8]) -> io::Result<()> {
-        let path = self.copy_path(bucket);
-        path.parent().map_or(Ok(()), std::fs::create_dir_all)?;
-        let mut out = OutFile::create(&path)?;
-        out.file().write_all(keyring).and_then(|()| out.publish())
-    }
-
-    pub(crate) fn forget_keyring(&self, bucket: &BucketName) -> Result<(), ClientError> {
-        match std::fs::remove_file(self.copy_path(bucket)) {
-            Err(source) if source.kind() != ErrorKind::NotFound => {
-                Err(ClientError::Local { what: "removing the copy of the bucket's keyring", source })
-            }
-            _ => Ok(()),
-        }
     }
 }
 
@@ -227,17 +191,24 @@ impl Client {
         Ok(self.inner.place(bucket).await?.keys()?)
     }
 
-    /// Returns the one of `keys` that sealed a file, so that its id can be recomputed from its content.
+    /// Renames this client's copy of a keyring, so that the client trusts the next keyring that it sees. Returns the
+    /// new path, if there was a copy.
     ///
     /// # Errors
     ///
-    /// As [`Client::get`].
-    pub async fn sealed_with(&self, keys: SealKeys, file: FileId) -> Result<SealKeys, ClientError> {
-        let mut start = Vec::new();
-        if keys.count() > 1 {
-            self.get(&Source::File(file), Some(0..SEGMENT as u64)).await?.copy_to(&mut start, None).await?;
-        }
-        Ok(keys.only_that_of(&start).unwrap_or(keys))
+    /// [`ClientError::Local`] if the copy cannot be renamed.
+    pub fn set_keyring_aside(&self, bucket: &BucketName) -> Result<Option<PathBuf>, ClientError> {
+        self.inner.buckets.forget(bucket);
+        self.inner
+            .copy(bucket)
+            .set_aside()
+            .map_err(|source| ClientError::Local { what: "setting the keyring's copy aside", source })
+    }
+
+    /// Returns a new secret, after its bound twin if the cluster can store bindings.
+    async fn new_secrets(&self) -> Result<Secrets, ClientError> {
+        let secret = wmall_base::random::bytes();
+        Ok(if self.supports_attributes().await? { vec![bound_twin(&secret), secret] } else { vec![secret] })
     }
 
     /// Returns a bucket's keyring, or `None` if the bucket is not sealed.
@@ -263,10 +234,10 @@ impl Client {
             );
         }
         // This fails if the client has a copy, whose keys a new keyring would lose.
-        self.inner.open_keyring(bucket, None)?;
-        let secrets: Secrets = vec![wmall_base::random::bytes()];
+        self.inner.open_keyring(bucket, self.inner.copy(bucket).read()?, None)?;
+        let secrets = self.new_secrets().await?;
         let keyring = Keyring::write((bucket.as_str(), 1), vec![owner.id()], &secrets, &signer(owner))?;
-        self.set_keyring(bucket, None, keyring).await
+        self.set_keyring(bucket, None, keyring, owner).await
     }
 
     /// Changes the readers or the key of a sealed bucket. Other clients follow within two seconds. Requires the `admin`
@@ -282,9 +253,10 @@ impl Client {
         change: KeyringChange,
     ) -> Result<(), ClientError> {
         let show = format!("`wmall seal show {bucket}` lists the readers, the owner first");
+        let copy = self.inner.copy(bucket).read()?;
         let stored = self.inner.read_bucket(bucket).await?.1;
         let (key, Keyring { version, mut readers, signer: owner, .. }, mut secrets) =
-            self.inner.open_keyring(bucket, stored.as_deref())?.ok_or_else(|| {
+            self.inner.open_keyring(bucket, copy, stored.as_deref())?.ok_or_else(|| {
                 let hint = format!("`wmall seal init {bucket}` seals an empty bucket");
                 error(ErrorCode::NotFound, format!("bucket {bucket} is not sealed"), hint)
             })?;
@@ -310,7 +282,22 @@ impl Client {
                     return Err(error(ErrorCode::NotFound, format!("{unknown} is not a reader"), show).into());
                 }
                 readers.retain(|reader| !removed.contains(reader));
-                secrets.push(wmall_base::random::bytes());
+                secrets.extend(self.new_secrets().await?);
+            }
+            KeyringChange::RequireBinding if !SealKeys::new(secrets.clone()).binds() => {
+                let reason = format!("the key of bucket {bucket} does not bind objects to their names");
+                return Err(error(
+                    ErrorCode::Unsupported,
+                    reason,
+                    format!("run `wmall seal reencrypt {bucket}`"),
+                )
+                .into());
+            }
+            KeyringChange::RequireBinding => {
+                // The current secret and its twin stay last.
+                let anchor = wmall_base::random::bytes();
+                let current = secrets[secrets.len() - 2..].to_vec();
+                secrets.extend([anchor, strict_mark(&anchor)].into_iter().chain(current));
             }
         }
         if readers.len() > MAX_READERS || secrets.len() > MAX_KEYS {
@@ -319,31 +306,67 @@ impl Client {
         }
         let keyring =
             Keyring::write((bucket.as_str(), version.saturating_add(1)), readers, &secrets, &signer(&key))?;
-        self.set_keyring(bucket, stored.as_deref(), keyring).await
+        self.set_keyring(bucket, stored.as_deref(), keyring, &key).await
     }
 
     /// Stores this client's copy of a keyring in the cluster, after the metadata has lost it. Requires the `admin` scope.
     ///
     /// # Errors
     ///
-    /// `NotFound` if there is no copy. `Unsafe` if the cluster's keyring is newer, or has another owner and objects.
+    /// As [`Client::restore_keyring_from`].
     pub async fn restore_keyring(&self, bucket: &BucketName) -> Result<(), ClientError> {
-        let path = self.inner.copy_path(bucket);
-        let copy = read_optional(&path)?.ok_or_else(|| {
+        self.restore_keyring_from(bucket, &self.inner.copy(bucket).path()).await
+    }
+
+    /// Like [`Client::restore_keyring`], for any reader's copy. If the copy is no successor of the cluster's keyring, the
+    /// owner of both joins them: the result has all keys and a new one, for the readers that both list.
+    ///
+    /// # Errors
+    ///
+    /// `NotFound` if there is no copy. `Unsafe` if a key could be lost.
+    pub async fn restore_keyring_from(&self, bucket: &BucketName, path: &Path) -> Result<(), ClientError> {
+        let bytes = read_optional(path)?.ok_or_else(|| {
             let hint = "run this as a reader that has used the bucket, or restore the file from a backup";
             error(ErrorCode::NotFound, format!("there is no copy of the keyring at {}", path.display()), hint)
         })?;
-        let (own, (Bucket { objects, trash, .. }, stored)) =
-            (parse(&copy, bucket)?, self.inner.read_bucket(bucket).await?);
-        let loses_keys = |theirs: Keyring| match theirs.signer == own.signer {
-            true => theirs.version > own.version,
-            false => objects > 0 || trash > 0,
+        let unusable =
+            || unreadable(path, "it is not a keyring of this bucket that this client's reader.key opens");
+        let own = Keyring::read(&bytes, bucket.as_str()).ok_or_else(unusable)?;
+        let key = ReaderKey::load(&self.inner.identity_dir)?.ok_or_else(unusable)?;
+        let own_secrets: Secrets = own.open(&key).ok_or_else(unusable)?;
+        let Some(stored) = self.inner.read_bucket(bucket).await?.1 else {
+            return self.set_keyring(bucket, None, bytes, &key).await;
         };
-        if stored.as_deref().and_then(|bytes| Keyring::read(bytes, bucket.as_str())).is_some_and(loses_keys) {
-            let reason = format!("bucket {bucket} has keys that this copy lacks, so nothing was changed");
-            return Err(error(ErrorCode::Unsafe, reason, format!("see `wmall seal show {bucket}`")).into());
-        }
-        self.set_keyring(bucket, stored.as_deref(), copy).await
+        let Some(theirs) = Keyring::read(&stored, bucket.as_str()) else {
+            let kept = self.inner.copy(bucket).archive(&stored);
+            kept.map_err(|source| ClientError::Local { what: "saving the damaged keyring", source })?;
+            return self.set_keyring(bucket, Some(&stored), bytes, &key).await;
+        };
+        let next = match theirs.open::<Secrets>(&key) {
+            Some(_) if conflict(&own, &theirs, Some(&key)).is_none() => stored.clone(),
+            Some(_) if conflict(&theirs, &own, Some(&key)).is_none() => bytes,
+            Some(mut secrets) if [own.signer, theirs.signer] == [key.owner_key(); 2] => {
+                let common =
+                    secrets.iter().zip(&own_secrets).take_while(|(theirs, own)| theirs == own).count();
+                secrets.extend(&own_secrets[common..]);
+                secrets.extend(self.new_secrets().await?);
+                let version = own.version.max(theirs.version).saturating_add(1);
+                let readers =
+                    theirs.readers.into_iter().filter(|reader| own.readers.contains(reader)).collect();
+                Keyring::write((bucket.as_str(), version), readers, &secrets, &signer(&key))?
+            }
+            _ => {
+                let reason =
+                    format!("bucket {bucket} may have keys that this copy lacks, so nothing was changed");
+                let hint = format!(
+                    "if the bucket was replaced on purpose, run `wmall seal accept {bucket}`; otherwise give {} to \
+                     the owner for `wmall seal restore {bucket} --from FILE`",
+                    path.display()
+                );
+                return Err(error(ErrorCode::Unsafe, reason, hint).into());
+            }
+        };
+        self.set_keyring(bucket, Some(&stored), next, &key).await
     }
 
     async fn set_keyring(
@@ -351,6 +374,7 @@ impl Client {
         bucket: &BucketName,
         old: Option<&[u8]>,
         keyring: Vec<u8>,
+        key: &ReaderKey,
     ) -> Result<(), ClientError> {
         let replaces = old.map(|old| blake3::hash(old).into());
         let set = self
@@ -362,7 +386,7 @@ impl Client {
             .await;
         self.inner.buckets.forget(bucket);
         set?;
-        let kept = self.inner.keep_copy(bucket, &keyring);
+        let kept = self.inner.copy(bucket).update(&keyring, key);
         kept.map_err(|source| ClientError::Local {
             what: "the keyring was stored, but saving its local copy failed",
             source,

@@ -190,7 +190,7 @@ impl Ranges {
                 _ => return Err(RpcError::internal("unexpected response to a range comparison")),
             }
         }
-        Ok(outcome)
+        Ok(if open.is_empty() { outcome } else { Compared::NotNow })
     }
 
     /// Reports the pieces of `wanted` that the disk lacks, and reconciles the live pieces that are not in
@@ -222,7 +222,11 @@ impl Ranges {
         if !surplus.is_empty() {
             let ask = MetadataRequest::CheckCommitted { disk: id, chunks: surplus.clone() };
             match self.metadata.call(&ask.into()).await? {
-                Response::PiecesKnown(known) => disk.reconcile(surplus, known),
+                Response::PiecesKnown(mut known) => {
+                    // Only the heartbeat advances the fence, because it checks the fence against this node's clock.
+                    known.fenced_before_ms = 0;
+                    disk.reconcile(surplus, known);
+                }
                 _ => return Err(RpcError::internal("unexpected response to a commit status request")),
             }
         }

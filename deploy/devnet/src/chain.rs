@@ -30,10 +30,21 @@ const UNITS: u64 = 1_000_000_000;
 /// Removes the files of the channels that these nodes run. Those of channels that the user created stay.
 pub(crate) fn remove_channels<'a>(layout: &Layout, nodes: impl Iterator<Item = &'a NodeName>) {
     for name in nodes.filter_map(|node| node.as_str().strip_suffix("-validator-1")) {
-        let _ = std::fs::remove_dir_all(layout.root().join(Chain(Some(name.into())).genesis()));
+        let genesis = layout.root().join(Chain(Some(name.into())).genesis());
+        remove_caches(&genesis);
+        let _ = std::fs::remove_dir_all(genesis);
         let _ = std::fs::remove_file(layout.channel(name));
     }
     let _ = std::fs::remove_dir(layout.root().join("channels"));
+}
+
+/// Removes what the command line keeps for a chain, next to the chain's configuration and genesis.
+pub(crate) fn remove_caches(genesis: &std::path::Path) {
+    let Ok(loaded) = GenesisFiles::new(genesis).load() else { return };
+    let id = wmall_chain_api::Hex::from(loaded.id().0).to_string();
+    for kind in ["verified-epochs", "council-lane"] {
+        let _ = std::fs::remove_file(genesis.with_file_name(format!("{kind}-{id:.16}")));
+    }
 }
 
 /// The main chain, or a channel with its name.

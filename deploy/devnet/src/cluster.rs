@@ -107,6 +107,7 @@ impl Devnet {
         if lock.exists() {
             return Err(DevnetError::Exists(folder.display().to_string()));
         }
+        crate::cleanup::check_new(folder)?;
         let layout = write_cluster(folder, &plans, &options.settings)?;
         prometheus::write(&layout, &plans)?;
         for plan in &plans {
@@ -134,7 +135,7 @@ impl Devnet {
             devnet.stop_all();
             return Err(error);
         }
-        Ok(devnet)
+        crate::cleanup::record_accounts(folder).map(|()| devnet)
     }
 
     /// Opens the existing devnet in `folder`.
@@ -297,16 +298,7 @@ impl Devnet {
         self.state = lock.read()?;
         self.stop_known();
         lock.remove_state()?;
-        for part in ["nodes", "logs", "ca", "identities", "genesis", "accounts", prometheus::FOLDER] {
-            let path = root.join(part);
-            if path.exists() {
-                fs::remove_dir_all(&path).map_err(at(&path))?;
-            }
-        }
-        crate::chain::remove_channels(&self.layout, self.state.nodes.iter().map(|node| &node.name));
-        let _ = fs::remove_file(root.join(crate::gateway::ENV_FILE));
-        let _ = fs::remove_file(root.join(crate::explorer::URL_FILE));
-        let _ = fs::remove_file(self.layout.client());
+        crate::cleanup::remove_files(&self.layout, &self.state)?;
         lock.remove();
         // Remove the directory only if it is empty: any remaining files belong to the user.
         let _ = fs::remove_dir(&root);

@@ -27,10 +27,11 @@ struct Stored {
     id: FileId,
 }
 
-/// Runs the demo in `folder`, and deletes that directory afterwards. If the cluster fails to start, the
+/// Runs the demo in `folder`, and deletes that directory afterwards if it was empty. If the cluster fails to start, the
 /// directory is kept for its logs.
 pub async fn run(folder: &Path, binary: &Path, files: &[PathBuf], say: Say<'_>) -> Result<(), DevnetError> {
     let started = Instant::now();
+    let is_own = crate::cleanup::require_unused([folder.into()]).is_ok();
     fs::create_dir_all(folder).map_err(at(folder))?;
     let files = if files.is_empty() { generate(folder)? } else { files.to_vec() };
     say(
@@ -46,7 +47,9 @@ pub async fn run(folder: &Path, binary: &Path, files: &[PathBuf], say: Say<'_>) 
     })?;
     let outcome = scenes(&mut devnet, &files, say).await;
     let down = devnet.down();
-    let _ = fs::remove_dir_all(folder);
+    if is_own {
+        let _ = fs::remove_dir_all(folder);
+    }
     outcome?;
     down?;
     say(&format!(

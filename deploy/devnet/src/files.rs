@@ -24,6 +24,12 @@ pub fn write_cluster(root: &Path, nodes: &[NodePlan], settings: &Settings) -> Re
     let root = root.canonicalize().map_err(at(root))?;
     let layout = Layout::new(&root);
     let cluster = ClusterId(wmall_runtime::random::bytes());
+    // The CA may have been moved offline. If it is here, `create_authority` rejects the directory.
+    if !root.join("ca/ca.key").exists() {
+        crate::cleanup::require_unused(
+            nodes.iter().map(|node| layout.node(&node.name)).chain([root.join("identities")]),
+        )?;
+    }
     let issuer = create_authority(&root.join("ca"), cluster)?;
     let metadata: Vec<&NodePlan> =
         nodes.iter().filter(|n| matches!(n.kind, NodeKind::MetadataNode { .. })).collect();

@@ -8,6 +8,7 @@
 
 pub mod blocks;
 mod chain;
+mod cleanup;
 mod cluster;
 pub mod demo;
 mod demo_chain;

@@ -17,7 +17,7 @@ use wmall_dashboard::{
     buckets_page, file_page, message_page, node_page, overview_page, overview_sections,
 };
 use wmall_proto::chunk::ChunkView;
-use wmall_proto::health::gateway_health;
+use wmall_proto::health::{access_health, gateway_health};
 use wmall_proto::rpc::{CallKind, Query, QueryReply};
 use wmall_proto::status::{ClusterStatus, NodeState};
 use wmall_proto::{BucketName, DiskId, FileId, ObjectName, Role};
@@ -201,8 +201,12 @@ impl Dashboard {
             events: &events,
             jobs: &jobs,
             validators: validators.as_deref(),
-            other_findings: &[gateway_health(&seen.gateways), self.chain_findings().unwrap_or_default()]
-                .concat(),
+            other_findings: &[
+                gateway_health(&seen.gateways),
+                access_health(self.state.is_access_held().unwrap_or_default()),
+                self.chain_findings().unwrap_or_default(),
+            ]
+            .concat(),
         })
     }
 }

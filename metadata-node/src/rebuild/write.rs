@@ -48,6 +48,8 @@ pub(super) struct Writer<'a> {
     pub(super) map: &'a Topology,
     pub(super) files: Vec<FoundFile>,
     pub(super) chunks: usize,
+    /// Files that the backup has only as removed ones. They may have been restored since.
+    pub(super) expiring: BTreeSet<wmall_proto::FileId>,
     pub(super) list: BufWriter<File>,
 }
 
@@ -92,6 +94,9 @@ impl Writer<'_> {
                     continue;
                 }
             };
+            if self.state.has_file(pool, &manifest.id())? && !self.expiring.contains(&manifest.id()) {
+                continue;
+            }
             let needed = self.map.pools.get(&pool).map_or(1, |t| t.pool.scheme.needed());
             let length = |i: usize, chunk: &ChunkId| {
                 let key = (pool, *chunk);
@@ -140,6 +145,9 @@ impl Writer<'_> {
             }
             let size = if length <= DEFAULT_CHUNK_SIZE { DEFAULT_CHUNK_SIZE } else { MAX_CHUNK_SIZE };
             let Ok(manifest) = Manifest::new(u64::from(length), size, vec![chunk]) else { continue };
+            if self.state.is_referenced(pool, &chunk)? && !self.expiring.contains(&manifest.id()) {
+                continue;
+            }
             report.files_by_chunk += 1;
             let certain = self.found.committed.contains(&(pool, chunk));
             report.uncertain += u64::from(!certain);

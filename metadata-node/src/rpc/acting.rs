@@ -73,7 +73,9 @@ impl Service {
 
     fn key_grant(&self, id: &KeyId, code: ErrorCode) -> Result<KeyGrant, RpcError> {
         let grant = self.state.key_grant(id, self.clock.now_ms()).map_err(|e| store_failed(&e))?;
-        grant.ok_or_else(|| RpcError::new(code, format!("access key {id} is unknown, expired or revoked")))
+        grant.ok_or_else(|| {
+            RpcError::new(code, format!("access key {id} is unknown, expired, revoked or on hold"))
+        })
     }
 
     pub(super) fn scopes(&self, Caller { peer, via }: &Caller) -> Result<Vec<Scope>, RpcError> {
@@ -112,6 +114,7 @@ impl Service {
     /// Fails with `NotFound` if the request reads a bucket that does not exist, as S3 does.
     fn reads_public_bucket(&self, request: &MetadataRequest) -> Result<bool, RpcError> {
         let Some(bucket) = bucket_read_by(request) else { return Ok(false) };
-        self.state.is_public(bucket).map_err(query_failed)
+        Ok(self.state.is_public(bucket).map_err(query_failed)?
+            && !self.state.is_access_held().map_err(|e| store_failed(&e))?)
     }
 }

@@ -80,6 +80,7 @@ impl Service {
             UserCommand::SetGrants(is_enforced) => {
                 self.state.check_grants().map(|()| Command::SetGrants(is_enforced))?
             }
+            UserCommand::AllowAccess => self.state.check_guarded_restores().map(|()| Command::AllowAccess)?,
             UserCommand::RemoveKey(id) => Command::RemoveKey(id),
             UserCommand::SetKeyring { bucket, replaces, keyring } => self
                 .state

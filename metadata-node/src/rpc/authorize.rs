@@ -132,6 +132,7 @@ fn of_query(query: &Query) -> Need<'_> {
         | Query::Stop(_)
         | Query::CapacityPlan(_)
         | Query::Events { .. } => Need::Viewer,
+        Query::AccessHeld => Need::Role,
         Query::DryRun(_) => Need::Operator,
         Query::Object { bucket, .. }
         | Query::Objects { bucket, .. }
@@ -179,6 +180,7 @@ fn of_command(command: &UserCommand) -> Need<'_> {
         | UserCommand::CreateKey { .. }
         | UserCommand::RemoveKey(_)
         | UserCommand::SetScopes(_)
+        | UserCommand::AllowAccess
         | UserCommand::SetGrants(_)
         | UserCommand::Operate(_) => Need::Operator,
     }

@@ -70,6 +70,19 @@ impl Service {
         Err(self.deny(caller, RpcError::new(ErrorCode::Denied, reason)))
     }
 
+    /// Hides a deleted object from an access key that looks it up by its file id. S3 callers expect it to be gone.
+    fn check_current(&self, caller: &Caller, file: &FilePage) -> Result<(), RpcError> {
+        let Via::Key(scopes) = &caller.via else { return Ok(()) };
+        if file.first > 0
+            || self.grant_key()?.is_none()
+            || self.state.is_current(file, scopes).map_err(|e| store_failed(&e))?
+            || self.state.is_published(&file.id, true).map_err(|e| store_failed(&e))?
+        {
+            return Ok(());
+        }
+        Err(RpcError::not_found(format!("file {}", file.id)))
+    }
+
     fn deny(&self, caller: &Caller, error: RpcError) -> RpcError {
         let error = error.hint("an operator can grant scopes: `wmall user set NAME SCOPE…`");
         match caller.via {
@@ -115,6 +128,9 @@ impl Service {
                 let response = self.read(linearizable, query).await?;
                 if let Query::File { id, .. } = query {
                     self.check_file(caller, id, true)?;
+                }
+                if let Response::Read(QueryReply::File(page)) = &response {
+                    self.check_current(caller, page)?;
                 }
                 return Ok(response);
             }

@@ -51,6 +51,7 @@ use wmall_state::{Listing, State, UnavailableDisks};
 pub struct Service {
     pub(crate) cluster: ClusterId,
     pub(crate) raft: Raft,
+    pub(crate) endpoint: wmall_transport::Endpoint,
     pub(crate) peers: Arc<raft::Peers>,
     pub(crate) clock: Arc<ClusterClock>,
     /// Time from the start of an upload until it is fenced, in milliseconds.

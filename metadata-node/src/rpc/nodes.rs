@@ -1,20 +1,26 @@
 //! Handlers for data nodes: registration, heartbeats and reports of bad pieces.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use wmall_proto::address::Host;
 use wmall_proto::feed::PoolChunk;
 use wmall_proto::identity::Actor;
 use wmall_proto::layout::{MAX_WEIGHT, is_weight};
-use wmall_proto::rpc::{DoubtedPiece, Heartbeat, HeartbeatReply, Registration, Response};
+use wmall_proto::rpc::{
+    DoubtedPiece, Heartbeat, HeartbeatReply, MetadataRequest, Registration, Response, TopologyReply,
+};
 use wmall_proto::status::NodeState;
 use wmall_proto::topology::{DiskInfo, MAX_DISKS_PER_NODE};
 use wmall_proto::{Address, ChunkId, DiskId, ErrorCode, NodeName, PoolId, RpcError};
 use wmall_state::NO_EPOCH;
 use wmall_state::command::Command;
+use wmall_transport::Target;
 
 use super::limits::{MAX_LIST, bounded};
 use super::{Service, store_failed};
+
+/// Timeout for reading a data node's cluster map.
+const MAP_TIMEOUT: Duration = Duration::from_secs(20);
 
 impl Service {
     /// Registers a data node and its disks. A registration that changes nothing is answered without a Raft
@@ -42,10 +48,39 @@ impl Service {
             }
             judged => judged?,
         };
+        self.merge_revocations(&by, &registration).await?;
         self.liveness.admit(&registration.node);
         let older = self.older_copies(&registration);
         let command = Command::Register { registration, replaces, older };
         self.proposer.propose_for(None, by, command).await
+    }
+
+    /// After a restore, reads the revocations in a data node's cluster map. The node registers before its first
+    /// heartbeat replaces that map.
+    async fn merge_revocations(&self, by: &Actor, registration: &Registration) -> Result<(), RpcError> {
+        let Registration { node, address, .. } = registration;
+        if !self.state.counters().1.deletion_held || self.state.check_guarded_restores().is_err() {
+            return Ok(());
+        }
+        self.must_lead()?;
+        let request = MetadataRequest::GetTopology { known: 0 }.into();
+        let response =
+            self.endpoint.call(&Target::data(node, address), &request, MAP_TIMEOUT).await.map_err(
+                |error| {
+                    RpcError::new(
+                        ErrorCode::PreconditionFailed,
+                        format!("cannot read the revocations that {node} knows: {error}"),
+                    )
+                },
+            )?;
+        let Response::Topology(TopologyReply { topology: Some(map), .. }) = response else { return Ok(()) };
+        let missing = self.state.missing_revocations(map.decode().map_err(RpcError::internal)?.revoked);
+        if !missing.is_empty() {
+            self.proposer
+                .propose_for(None, by.clone(), Command::MergeRevocations(node.clone(), missing))
+                .await?;
+        }
+        Ok(())
     }
 
     /// Rejects a registration if another process is still running under the same node name. Otherwise returns

@@ -170,6 +170,8 @@ impl<'a> Context<'a> {
         }
         match command {
             Command::SetGrants(is_enforced) => self.set_grants(is_enforced),
+            Command::AllowAccess => self.allow_access(),
+            Command::MergeRevocations(node, revoked) => self.merge_revocations(&node, &revoked),
             Command::PrepareGrants(secret) => self.prepare_grants(&secret),
             Command::CreatePool { name, scheme, pg_bits, rows, based_on } => {
                 self.create_pool(name, scheme, pg_bits, rows, based_on)

@@ -99,6 +99,7 @@ pub(crate) fn audit_text(command: &Command) -> Option<String> {
         }
         Command::RemoveBucket { name, purge: false } => format!("bucket rm {name}"),
         Command::RemoveBucket { name, purge: true } => format!("bucket rm {name} --purge"),
+        Command::AllowAccess => "meta allow-access".into(),
         Command::AllowDeletion { .. } => "meta allow-deletion".into(),
         Command::CreateToken(token) => {
             let name = token.name.as_ref().map_or("any", |n| n.as_str());

@@ -453,6 +453,10 @@ pub enum Command {
         /// The new keyring.
         keyring: Vec<u8>,
     },
+    /// Lets access keys and public buckets work again after a restore.
+    AllowAccess,
+    /// Records the revocations that a data node knows and the restored metadata lacks.
+    MergeRevocations(NodeName, Vec<wmall_proto::identity::Revocation>),
 }
 
 impl PromisedChunk {
@@ -487,6 +491,8 @@ impl Command {
             | Self::Name(NameCommand::AbortMultipart(..))
             | Self::RemoveKey(_)
             | Self::SetGrants(_)
+            | Self::AllowAccess
+            | Self::MergeRevocations(..)
             // Removing a reader is a revocation.
             | Self::SetKeyring { .. }
             | Self::PrepareGrants(_)

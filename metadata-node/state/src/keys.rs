@@ -70,6 +70,24 @@ pub(crate) fn attributes(owner: &[u8]) -> Vec<u8> {
     key(b'A', &[owner])
 }
 
+/// Key of the number of bytes that the noncurrent version under `owner` shares with its successor.
+pub(crate) fn shared_bytes(owner: &[u8]) -> Vec<u8> {
+    key(b'C', &[owner])
+}
+
+/// Key whose presence suspends access keys and public buckets.
+pub(crate) const ACCESS_HELD: &[u8] = b"Ea";
+/// Key of the log index at which a rebuild added the files that it found.
+pub(crate) const REBUILT_AT: &[u8] = b"Er";
+/// Key prefix of the revocations that each data node has reported since a restore.
+pub(crate) const WITNESSES: &[u8] = b"Ew";
+
+pub(crate) fn witness(node: &NodeName) -> Vec<u8> {
+    [WITNESSES, node.as_str().as_bytes()].concat()
+}
+
+pub(crate) const PUBLIC: &[u8] = b"B";
+
 /// Key whose presence makes a bucket public.
 pub(crate) fn public(bucket: &BucketName) -> Vec<u8> {
     key(b'B', &[bucket.as_str().as_bytes()])

@@ -279,6 +279,9 @@ impl State {
             (keys::COUNTERS.to_vec(), Some(counters)),
         ]);
         changes.extend(rows);
+        if self.has_access_to_hold(derived.counters.feature_level)? {
+            changes.insert(keys::ACCESS_HELD.to_vec(), Some(Vec::new()));
+        }
         // The snapshot cannot know which data node processes are running.
         let starts = derived.starts.iter().map(|(node, starts)| {
             (keys::starts(node), Some(wmall_proto::codec::encode(&starts.without_process())))

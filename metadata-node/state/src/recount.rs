@@ -47,6 +47,8 @@ struct Contents {
     /// Number of noncurrent versions. `trash_bytes` is their total size.
     trash: u64,
     trash_bytes: u64,
+    /// The part of `trash_bytes` that is not charged.
+    shared_bytes: u64,
 }
 
 /// Checks the consistency of a state database. Pass it every key-value pair, in any order, then call
@@ -128,6 +130,10 @@ impl Auditor {
                     (content.trash + 1, content.trash_bytes + trash.object.size);
                 *self.names.entry(trash.object.file).or_default() += 1;
             }
+            Some(b'C') => {
+                let (bucket, ..) = keys::parse_trash(&key[1..]).ok_or_else(bad)?;
+                self.contents.entry(bucket.to_string()).or_default().shared_bytes += decode::<u64>(value)?;
+            }
             Some(b'b') => {
                 let bucket: Bucket = decode(value)?;
                 self.buckets.insert(bucket.name.to_string(), bucket);
@@ -197,7 +203,11 @@ impl Auditor {
             check(&format!("objects in bucket {name}"), bucket.objects, counted.objects);
             check(&format!("bytes in bucket {name}"), bucket.bytes, counted.bytes);
             check(&format!("noncurrent versions in bucket {name}"), bucket.trash, counted.trash);
-            check(&format!("noncurrent bytes in bucket {name}"), bucket.trash_bytes, counted.trash_bytes);
+            check(
+                &format!("noncurrent bytes in bucket {name}"),
+                bucket.trash_bytes + counted.shared_bytes,
+                counted.trash_bytes,
+            );
             let meant = |part: &StagedPart| {
                 part.bucket.as_ref().is_some_and(|(b, made)| b.as_str() == name && *made == bucket.made_at)
             };

@@ -8,6 +8,7 @@
 pub mod clock;
 pub mod config;
 pub mod human;
+pub mod key_material;
 pub mod out_file;
 pub mod random;
 pub mod text;

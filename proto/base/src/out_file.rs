@@ -161,7 +161,14 @@ pub struct OutFile {
 
 impl OutFile {
     /// Starts writing a file that will be published at `target`. Opening a pipe blocks until it has a reader.
+    /// Fails if `target` [holds a key](crate::key_material).
     pub fn create(target: &Path) -> io::Result<Self> {
+        regular_path(target)?.as_deref().map(crate::key_material::protect).transpose()?;
+        Self::create_over_key(target)
+    }
+
+    /// Like [`Self::create`], for a caller that has checked that replacing `target` loses no key.
+    pub fn create_over_key(target: &Path) -> io::Result<Self> {
         let target = match kind_of(target)? {
             Kind::Special(path) => return Ok(Self { file: open_special(&path)?, beside: None }),
             Kind::Plain(path) => path,

@@ -32,4 +32,6 @@ pub use folder::{FolderError, FolderLock};
 pub use ops::{Ops, OpsConfig, Readiness};
 pub use shutdown::{Running, Shutdown};
 pub use timed_disk::TimedDisk;
-pub use wmall_base::{ConfigError, OutFile, ScratchFolder, clock, config, human, out_file, random, text};
+pub use wmall_base::{
+    ConfigError, OutFile, ScratchFolder, clock, config, human, key_material, out_file, random, text,
+};

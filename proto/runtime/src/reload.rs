@@ -34,7 +34,9 @@ pub fn on_hangup<T: Serialize + Send + 'static>(
             };
             live::apply_reloaded_file(&new);
             let new = flat(&new);
-            for key in changes(&taken, &new).into_iter().filter(|key| !live::is_live(key)) {
+            // A live setting keeps its value if its section is deleted.
+            let is_applied = |key: &String| live::is_live(key) && new.iter().any(|(known, _)| known == key);
+            for key in changes(&taken, &new).into_iter().filter(|key| !is_applied(key)) {
                 tracing::warn!(
                     name: "this_setting_has_changed_and_counts_from_the_next_start_on",
                     key,

@@ -81,13 +81,14 @@ pub struct Tls {
     read_at: [Option<SystemTime>; 2],
     acceptor: TlsAcceptor,
     certificate: Vec<u8>,
+    has_invalid_files: bool,
 }
 
 impl Tls {
     /// Loads the certificate and key. The error is a message for the operator.
     pub fn new(files: TlsFiles) -> Result<Self, String> {
         let (read_at, (acceptor, certificate)) = (modified(&files), files.acceptor()?);
-        Ok(Self { files, read_at, acceptor, certificate })
+        Ok(Self { files, read_at, acceptor, certificate, has_invalid_files: false })
     }
 
     /// Returns the acceptor for the next connection, reloading the files if they have changed. If the new
@@ -96,7 +97,9 @@ impl Tls {
         let now = modified(&self.files);
         if now != self.read_at {
             self.read_at = now;
-            match self.files.acceptor() {
+            let loaded = self.files.acceptor();
+            self.has_invalid_files = loaded.is_err();
+            match loaded {
                 Ok(loaded) => (self.acceptor, self.certificate) = loaded,
                 Err(error) => {
                     tracing::error!(
@@ -108,6 +111,12 @@ impl Tls {
             }
         }
         &self.acceptor
+    }
+
+    /// Returns whether the files have been replaced by ones that cannot be loaded.
+    pub fn has_invalid_files(&mut self) -> bool {
+        self.acceptor();
+        self.has_invalid_files
     }
 
     /// Returns the certificate that the next connection gets, in DER.

@@ -24,7 +24,7 @@ pub struct GatewayReport {
     pub failed: u64,
     /// The gateway's cluster certificate.
     pub identity: Validity,
-    /// The certificate that the gateway serves HTTPS with.
+    /// The certificate that the gateway serves HTTPS with. Its period is empty if the certificate files are invalid.
     pub https: Option<Validity>,
 }
 
@@ -75,6 +75,9 @@ pub const GATEWAY_CHECKS: &[GatewayCheck] = &[
         advice: "read the gateway's log for renewal errors; for HTTPS, replace the files under `[tls]`",
         broken: |gateway| {
             let report = gateway.current()?;
+            if report.https == Some(Validity::default()) {
+                return Some("cannot load its new HTTPS certificate, and would not restart".into());
+            }
             [("a cluster", Some(report.identity)), ("an HTTPS", report.https)].into_iter().find_map(
                 |(kind, validity)| match validity
                     .filter(|validity| validity.left_ms < validity.total_ms / 4)?
@@ -132,6 +135,8 @@ mod tests {
         assert!(codes(DOWN_AFTER_MS, Some(good.clone())).is_empty() && codes(0, None).is_empty());
         let failing = Some(GatewayReport { failed: 1, ..good });
         assert_eq!(codes(0, failing.clone()), ["GATEWAY_FAILING"]);
+        let invalid = GatewayReport { https: Some(Validity::default()), ..GatewayReport::default() };
+        assert_eq!(codes(0, Some(invalid)), ["GATEWAY_CERTIFICATE"]);
         assert_eq!(codes(DOWN_AFTER_MS + 1, failing), ["GATEWAYS_DOWN"]);
         assert_eq!(codes(0, Some(GatewayReport { identity: late, ..good })), ["GATEWAY_CERTIFICATE"]);
         assert_eq!(codes(0, Some(GatewayReport { https: Some(late), ..good })), ["GATEWAY_CERTIFICATE"]);

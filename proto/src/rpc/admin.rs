@@ -119,6 +119,8 @@ pub enum UserCommand {
         /// The bucket's keys, encrypted to its readers. The metadata nodes do not interpret it.
         keyring: Vec<u8>,
     },
+    /// Lets access keys and public buckets work again after a restore.
+    AllowAccess,
 }
 
 /// A change to the Raft membership of the metadata nodes.

@@ -196,6 +196,8 @@ pub enum Query {
     Enforcement,
     /// Like [`Query::Bucket`], and also works for a sealed bucket.
     Keyring(BucketName),
+    /// Whether access keys and public buckets are on hold after a restore.
+    AccessHeld,
 }
 
 /// Response to a [`Query`].
@@ -305,4 +307,6 @@ pub enum QueryReply {
     Enforcement(Enforcement),
     /// Response to [`Query::Keyring`]. Only a sealed bucket has a keyring.
     Keyring(Bucket, Option<Vec<u8>>),
+    /// Response to [`Query::AccessHeld`].
+    AccessHeld(bool),
 }

@@ -20,7 +20,7 @@ const CA_LIFETIME: Duration = Duration::from_secs(10 * 365 * 86_400);
 /// Creates the CA of a new cluster (`ca.pem` and `ca.key`) and a first issuer in `folder`. Returns the
 /// issuer.
 pub fn create_authority(folder: &Path, cluster: ClusterId) -> Result<Issuer, AuthorityError> {
-    if folder.join(CA_KEY_FILE).exists() {
+    if folder.join(CA_KEY_FILE).exists() || Issuer::exists(folder) {
         return Err(AuthorityError::Exists(folder.display().to_string()));
     }
     let key = KeyPair::generate()?;

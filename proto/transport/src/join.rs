@@ -187,11 +187,12 @@ pub async fn join_again(
     }
     let key = match crate::identity::read(folder, KEY_FILE) {
         Ok(pem) => KeyPair::from_pem(&String::from_utf8_lossy(&pem)).map_err(AuthorityError::from)?,
-        Err(_) => {
+        Err(crate::IdentityError::Read { source, .. }) if source.kind() == std::io::ErrorKind::NotFound => {
             let key = KeyPair::generate().map_err(AuthorityError::from)?;
             write_private(&folder.join(KEY_FILE), key.serialize_pem().as_bytes())?;
             key
         }
+        Err(error) => return Err(error.into()),
     };
     let csr = certificate_request(&key).map_err(AuthorityError::from)?;
     let request = JoinRequest { secret: token.secret, name: name.clone(), csr };

@@ -69,7 +69,7 @@ impl<K: Ord + Clone> Room<K> {
         };
         match tokio::time::timeout(limit, growing).await {
             Ok(()) => Ok(place),
-            Err(_) => Err(place.grow(amount).err().unwrap_or(Refusal::All)),
+            Err(_) => place.grow(amount).map(|()| place),
         }
     }
 

@@ -1,6 +1,8 @@
 //! Tests metadata restores, validator rollbacks and deleted archive files. Every block that was reported to a
 //! client as final stays readable with the same hash, or the chain stops and `wmall health` explains why.
 
+mod every_feature;
+
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::Command;
@@ -241,6 +243,7 @@ fn rolled_back_validators_adopt_the_archive_and_resume_from_its_last_block() {
     net.wait_all(|v| v["final_height"].as_u64() >= Some(net.top()) && v["rejoin"].is_object());
     assert!(net.wait_finding("CHAIN_STOPPED")["what"].as_str().unwrap().contains("vote log lost"));
     net.cluster.fails(&["chain", "status"]).expect(4, "chain_halted");
+    assert!(net.cluster.run(&["status"]).starts_with("The chain is halted"));
     net.assert_final_blocks_are_readable();
     net.resume();
     net.grow_past(net.top());

@@ -216,5 +216,6 @@ fn point_crosses_to_a_side_chain_and_back_or_is_refunded() {
         let done =
             wmall_tests::wmall(&words(&format!("devnet {command} --dir {}", cluster.folder().display())));
         assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
+        assert_eq!(cluster.folder().exists(), command != "down");
     }
 }

@@ -23,6 +23,8 @@ fn a_private_record_reaches_only_members_and_those_it_is_disclosed_to() {
     assert_says(&fails(&bank, &get), "not encrypted to this account");
     assert_says(&fails(&shop, &grant), "private register");
     bank.sends(&cluster, &words("private register"));
+    let stored = || cluster.json(&["ls", &format!("invoices/private/invoices/{id}")])[0]["file"].clone();
+    let first = stored();
     run(&shop, &grant);
     assert_eq!(run(&bank, &get), CANARY);
     assert_eq!(files_with(&cluster, CANARY), [""; 0]);
@@ -32,11 +34,21 @@ fn a_private_record_reaches_only_members_and_those_it_is_disclosed_to() {
     run(&bank, &format!("disclose invoices {id} -O {disclosure}"));
     run(&shop, &format!("{grant} --revoke"));
     assert_says(&fails(&bank, &get), "not encrypted to this account");
+    assert_eq!(stored(), first, "the file is immutable");
+    run(&shop, &format!("{grant} --rewrite"));
+    assert_eq!(run(&bank, &get), CANARY);
+    run(&shop, &format!("{grant} --revoke"));
+    assert_says(&fails(&bank, &get), "not encrypted to this account");
+    assert!(!cluster.run(&words("ls invoices --removed")).contains(&id));
     assert_says(&fails(&bank, &format!("purge invoices {id}")), "its author or the owner");
     run(&shop, &format!("purge invoices {id}"));
     assert_says(&fails(&shop, &get), "has been purged");
     let bucket = &cluster.json(&words("bucket show invoices"))[0];
-    assert_eq!((bucket["objects"].as_u64(), bucket["trash"].as_u64()), (Some(0), Some(0)));
+    assert_eq!(
+        (bucket["objects"].as_u64(), bucket["trash"].as_u64()),
+        (Some(0), Some(1)),
+        "only the marker is left"
+    );
     assert_eq!(cluster.json(&words("private ls invoices"))[0]["id"], id);
 
     let verify = |file: &str| {
@@ -135,6 +147,7 @@ fn a_hidden_amount_is_known_only_to_its_parties_and_the_auditor() {
         (&first["id"], [hidden(&alice), hidden(&bob)]),
         (&retry["id"], [900_000_000 - CANARY, CANARY])
     );
+    assert_says(&fails(&alice, &transfer.replace(&CANARY.to_string(), "5")), "different payment");
     assert_says(&fails(&alice, "unshield 5 --reference invoice-7"), "different payment");
 
     let pattern = |units: u64| {

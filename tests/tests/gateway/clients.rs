@@ -151,3 +151,10 @@ fn real_clients_survive_the_loss_of_a_gateway_and_a_data_node() {
     });
     assert!(balancers.iter().all(|balancer| balancer.stalled.load(Relaxed) > 0));
 }
+
+#[test]
+#[ignore = "test-all: needs boto3"]
+fn every_s3_operation_works_or_is_rejected_without_effect() {
+    let (cluster, s3) = super::small_cluster();
+    run_client(&cluster, "every-operation", s3.address.parse().unwrap());
+}

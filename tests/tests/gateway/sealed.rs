@@ -63,6 +63,9 @@ fn only_readers_decrypt_a_bucket_that_the_cluster_still_maintains() {
         "files under both keys match: {unchanged:?}"
     );
 
+    a_download_resumes_and_objects_move_to_the_new_key(&cluster, &copy);
+    cluster.assert_content("orders/large", &content);
+
     assert_eq!(files_with(&cluster, CANARY), [""; 0]);
     cluster.run(&["bucket", "create", "plain"]);
     cluster.put(&small, &["plain/small"]);
@@ -87,6 +90,9 @@ fn a_reader_notices_a_replaced_keyring_and_can_restore_its_own() {
         run_as(&other, command);
     }
     assert!(cluster.fails(&["put", &file, "orders/file"]).stderr.contains("another owner"));
+    cluster.fails(&["seal", "restore", "orders"]).expect(5, "unsafe");
+    run_as(&other, "bucket rm orders");
+    run_as(&other, "bucket create orders");
     cluster.run(&["seal", "restore", "orders"]);
     assert_eq!(cluster.put(&file, &["orders/file"]), cid);
 }
@@ -129,5 +135,86 @@ fn a_gateway_serves_a_sealed_bucket_once_it_is_a_reader() {
     for (from, to) in [("/orders/large", "/blocks/copy"), ("/blocks/copy", "/orders/copy")] {
         s3.send(&format!("PUT {to}"), &[("x-amz-copy-source", from)], b"").is(200);
         assert!(s3.call(&format!("GET {to}")).is(200).body == whole);
+    }
+
+    // The gateway has cached the keyring that this rotation replaces.
+    cluster.run(&["seal", "rotate", "orders"]);
+    let cid = cluster.put(&cluster.write("new", b"new"), &["orders/new"]);
+    assert_eq!(s3.call("GET /orders/new").is(200).text(), "new");
+    cluster.run(&["seal", "reencrypt", "orders"]);
+    let read = s3.call("GET /orders/small").is(200);
+    assert_eq!([read.header("x-amz-meta-note"), read.header("etag")], [CANARY, &etag]);
+
+    // An import needs no key, and gives existing content another name.
+    tokio::runtime::Runtime::new().unwrap().block_on(async {
+        let config = wmall_client::ClientConfig::load(cluster.config().as_ref()).unwrap();
+        let swapped = wmall_proto::rpc::Reference::Object {
+            bucket: "orders".parse().unwrap(),
+            name: "swapped".parse().unwrap(),
+            modified_ms: 0,
+        };
+        wmall_client::Client::open(&config)
+            .await
+            .unwrap()
+            .import(cid.parse().unwrap(), swapped)
+            .await
+            .unwrap();
+    });
+    assert!(cluster.fails(&["get", "orders/swapped", "-O", "-"]).stderr.contains("swapped or spliced"));
+    s3.call("GET /orders/swapped").is(500);
+}
+
+fn a_download_resumes_and_objects_move_to_the_new_key(cluster: &Cluster, copy: &str) {
+    std::fs::rename(format!("{copy}/large"), format!("{copy}/.large.wmall-part")).unwrap();
+    let reads = data_calls(cluster, "read_piece");
+    cluster.run(&["sync", "orders/", copy, "--include", "large"]);
+    assert!(data_calls(cluster, "read_piece") - reads < 3, "the three chunks were downloaded again");
+
+    let counts = |options: &[&str]| {
+        let shown = cluster.json_any(&[&["seal", "reencrypt", "orders"], options].concat());
+        let earlier =
+            shown["keys"].as_object().unwrap().iter().filter(|(id, _)| shown["current_key"] != **id);
+        ["objects", "removed_versions"]
+            .map(|count| earlier.clone().map(|(_, key)| key[count].as_u64().unwrap()).sum::<u64>())
+    };
+    assert_eq!(counts(&["--dry-run"]), [2, 1]);
+    assert_eq!(counts(&[]), [0, 3]);
+    assert_eq!(counts(&["--purge-removed", "--strict"]), [0, 0]);
+    assert_eq!(counts(&["--dry-run"]), [0, 0]);
+    cluster.run(&["seal", "rotate", "orders"]);
+    assert_eq!(cluster.json(&["put", "-r", copy, "orders/"])["copied"], 3);
+}
+
+#[test]
+fn no_command_loses_the_keys_of_a_recreated_bucket() {
+    let cluster = Cluster::up_with(&["--metadata", "1", "--data", "3"]);
+    let bob = cluster.user("client", "bob", &["orders:admin"]);
+    let reader = String::from_utf8(run_as(&bob, "seal key")).unwrap();
+    let file = cluster.write("file", b"precious");
+    let create = || {
+        cluster.run(&["bucket", "create", "orders", "--sealed"]);
+        cluster.run(&["seal", "add", "orders", reader.trim()]);
+    };
+    create();
+    cluster.run(&["seal", "rotate", "orders"]);
+    run_as(&bob, &format!("put {file} orders/old"));
+    let cid = cluster.json(&["ls", "orders"])[0]["file"].as_str().unwrap().to_string();
+    cluster.put(&cluster.write("sealed", &run_as(&bob, &format!("get {cid} -O -"))), &[]);
+    cluster.run(&["rm", "orders/old", "--purge"]);
+    cluster.run(&["bucket", "rm", "orders"]);
+    create();
+    cluster.put(&file, &["orders/new"]);
+    assert!(fails_as(&bob, "get orders/new -O -").contains("another lineage"));
+    assert!(fails_as(&bob, "seal restore orders").contains("nothing was changed"));
+    run_as(&bob, "seal accept orders");
+    assert_eq!(run_as(&bob, "get orders/new -O -"), b"precious");
+
+    let mut copies = std::fs::read_dir(cluster.folder().join("identities/admin/keyrings")).unwrap();
+    let earlier = copies.find_map(|entry| {
+        Some(entry.unwrap().path().display().to_string()).filter(|path| path.contains('~'))
+    });
+    cluster.run(&["seal", "restore", "orders", "--from", &earlier.unwrap()]);
+    for source in ["orders/new", &format!("{cid} --keys-of orders")] {
+        assert_eq!(run_as(&cluster.config(), &format!("get {source} -O -")), b"precious");
     }
 }

@@ -41,6 +41,27 @@ fn run_real_clients(cluster: &Cluster, release: &Path) {
     run_script(cluster, release.join("wmall"), "released");
     succeeds(Command::new(release.join("program")).arg(cluster.folder()).arg("released"));
     run_python_and_typescript(&Installed::from_source(cluster, &release.join("source")), "released");
+    both_releases_share_private_data(cluster, release);
+}
+
+fn both_releases_share_private_data(cluster: &Cluster, release: &Path) {
+    let script = r#"
+        for writer in "$OLD" "$NEW"; do
+          for reader in "$OLD" "$NEW"; do "$writer" put file both/file; "$reader" get both/file -O - | cmp file; done
+          "$writer" seal rotate both
+        done
+        "$NEW" seal reencrypt both --purge-removed
+        "$OLD" get both/file -O - | cmp file
+        export WMALL_KEY=net/accounts/merchant-2.key
+        "$NEW" private create both --bucket both
+        record=$("$NEW" private put both file)
+        "$NEW" private grant both "$("$NEW" chain key show net/accounts/merchant-1.key | grep -o 'wmall1[a-z0-9]*')" --rewrite
+        "$OLD" private get both "$record" -O - --key net/accounts/merchant-1.key | cmp file"#;
+    cluster.write("file", b"shared");
+    cluster.run(&words("bucket create both --sealed"));
+    let mut shell = Command::new("bash");
+    shell.args(["-exc", script]).current_dir(cluster.path("")).env("WMALL_CONFIG", cluster.config());
+    succeeds(shell.env("OLD", release.join("wmall")).env("NEW", binary()));
 }
 
 #[test]

@@ -49,6 +49,14 @@ impl Context<'_, '_> {
     /// Returns the reason if a parameter is unknown or out of range.
     pub fn change_module_parameters(&mut self, changes: Vec<(String, u64)>) -> Result<(), String> {
         self.govern().map_err(|fault| fault.to_string())?;
+        // From protocol 4, the chain's own parameters can be named too, so that two decisions do not undo each other.
+        if self.protocol >= 4 {
+            let pending =
+                self.state.read(&keys::next_parameters()).unwrap_or_else(|| Parameters::of(self.state));
+            if let Some(next) = pending.with_all(&changes) {
+                return self.change_parameters(&next).map_err(|why| why.to_string());
+            }
+        }
         for (name, value) in &changes {
             ModuleParameter::check(self.parameters, self.protocol, name, *value)?;
         }

@@ -167,7 +167,7 @@ impl Module for Credentials {
             Act::Certify { certificates } => format!("credentials for {} holders", certificates.len()),
             Act::Open { name, .. } => format!("the purpose {name:?}"),
             Act::Enrol(Enrol { purpose, .. }) => {
-                format!("a session for {:?} of {}", purpose.name, purpose.owner)
+                format!("a session for {:?} of {}", purpose.name, purpose.owner.address())
             }
             Act::Pay { purpose, asset, units, .. } => {
                 format!(
@@ -175,7 +175,9 @@ impl Module for Credentials {
                     purpose.owner, purpose.name
                 )
             }
-            Act::Vote { purpose, .. } => format!("a vote in {:?} of {}", purpose.name, purpose.owner),
+            Act::Vote { purpose, .. } => {
+                format!("a vote in {:?} of {}", purpose.name, purpose.owner.address())
+            }
         }
     }
 

@@ -61,12 +61,34 @@ pub struct Voter {
     pub regrouped_ms: u64,
 }
 
+fn weight(context: &Context<'_, '_>, locked: u64) -> u64 {
+    (locked / ONE_WMALL).isqrt().min(context.parameter(&MAX_WEIGHT))
+}
+
+/// Returns the part of the total weight that is due to members who cannot vote.
+pub(super) fn inactive_weight(context: &Context<'_, '_>) -> u64 {
+    let mut voters = std::collections::BTreeMap::new();
+    for member in members::inactive(context) {
+        let lock = Lock::of(context, &member);
+        if lock.locked > 0 {
+            let voter = voters
+                .entry(lock.voter(&member))
+                .or_insert_with_key(|id| context.get(&VOTERS, id).unwrap_or_default());
+            voter.locked = voter.locked.saturating_sub(lock.locked);
+        }
+    }
+    voters
+        .values()
+        .map(|voter| voter.weight.saturating_sub(weight(context, voter.locked)))
+        .fold(0, u64::saturating_add)
+}
+
 /// Changes a voter, and computes its weight again.
 fn update(context: &mut Context<'_, '_>, id: &AccountId, change: impl FnOnce(&mut Voter)) -> Voter {
     let mut voter = context.get(&VOTERS, id).unwrap_or_default();
     let others = context.get(&TOTAL_WEIGHT, &()).unwrap_or(0).saturating_sub(voter.weight);
     change(&mut voter);
-    voter.weight = (voter.locked / ONE_WMALL).isqrt().min(context.parameter(&MAX_WEIGHT));
+    voter.weight = weight(context, voter.locked);
     context.put(&TOTAL_WEIGHT, &(), &others.saturating_add(voter.weight));
     context.put(&VOTERS, id, &voter);
     voter

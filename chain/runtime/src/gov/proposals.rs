@@ -222,7 +222,11 @@ pub(super) fn propose(context: &mut Context<'_, '_>, motion: Motion) -> Result<u
     let pot = context.pot(PROPOSAL_DEPOSITS);
     pay(context, (&proposer, &pot), listed(context)?, deposit)?;
     let (id, until_ms) = (add(context.get(&LAST_ID, &()).unwrap_or(0), 1)?, after(context, &VOTING));
-    let quorum = context.get(&TOTAL_WEIGHT, &()).unwrap_or(0).saturating_mul(context.parameter(&QUORUM));
+    let mut weight = context.get(&TOTAL_WEIGHT, &()).unwrap_or(0);
+    if context.protocol() >= 4 && motion.electorate == Electorate::Weight {
+        weight = weight.saturating_sub(locks::inactive_weight(context));
+    }
+    let quorum = weight.saturating_mul(context.parameter(&QUORUM));
     let mut proposal = Proposal {
         id,
         proposer,

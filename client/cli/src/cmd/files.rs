@@ -2,6 +2,9 @@
 
 use std::path::Path;
 
+use wmall_client::CredentialFile;
+use wmall_runtime::OutFile;
+
 use crate::exit::Failure;
 
 pub(crate) fn read(file: &Path) -> Result<Vec<u8>, Failure> {
@@ -31,11 +34,13 @@ pub(crate) fn write_secret(file: &Path, bytes: &[u8]) -> Result<(), Failure> {
         let mut out = std::io::stdout();
         return out.write_all(bytes).and_then(|()| out.flush()).map_err(|e| Failure::stdout(&e));
     }
-    if file.is_file() && wmall_chain_api::KeyFile::load(file).is_ok() {
-        return Err(Failure::usage(format!("{} is a key, so it was not overwritten", file.display()))
-            .hint("choose another file"));
-    }
-    let written = wmall_runtime::OutFile::create(file).and_then(|mut out| {
+    let is_renewal = || {
+        let old = CredentialFile::read(&read_at_most(file, 1 << 20).ok()?)?;
+        Some(CredentialFile::read(bytes)?.renews(&old))
+    };
+    let create =
+        if file.is_file() && is_renewal() == Some(true) { OutFile::create_over_key } else { OutFile::create };
+    let written = create(file).and_then(|mut out| {
         if out.file().metadata()?.is_file() {
             out.file().set_permissions(std::fs::Permissions::from_mode(0o600))?;
         }
@@ -51,7 +56,7 @@ pub(crate) fn create_directory(folder: &Path) -> Result<(), Failure> {
 
 /// Replaces a file atomically, so that an interrupted command leaves the old content.
 pub(crate) fn replace(file: &Path, bytes: &[u8]) -> Result<(), Failure> {
-    let written = wmall_runtime::OutFile::create(file).and_then(|mut out| {
+    let written = OutFile::create(file).and_then(|mut out| {
         std::io::Write::write_all(out.file(), bytes)?;
         out.publish()
     });

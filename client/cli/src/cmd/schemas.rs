@@ -97,13 +97,14 @@ pub(crate) fn text() -> String {
 fn of_store(all: &mut Outputs) {
     all.add::<PutSummary>(&["put"]);
     all.add::<super::objects::seal::Reader>(&["seal key"]);
-    all.add::<super::objects::seal::Sealing>(&["seal show"]);
+    all.add::<super::objects::seal::Sealing>(&["seal show", "seal accept"]);
+    all.add::<tree::reencrypt::Reencrypted>(&["seal reencrypt"]);
     all.add::<VerifyReport>(&["verify"]);
     all.add::<Vec<ObjectEntry>>(&["ls"]);
     all.add::<Vec<TrashEntry>>(&["ls"]);
     all.add::<Vec<ListEntry>>(&["ls"]);
-    all.add::<tree::TransferSummary>(&["put", "get", "rm", "sync"]);
-    all.add::<Vec<tree::PlannedChange>>(&["rm", "sync"]);
+    all.add::<tree::TransferSummary>(&["put", "get", "rm", "sync", "undelete"]);
+    all.add::<Vec<tree::PlannedChange>>(&["rm", "sync", "undelete"]);
     all.add::<Vec<Pool>>(&["pool ls"]);
     all.add::<Vec<super::objects::buckets::ShownBucket>>(&["bucket ls", "bucket show"]);
     all.add::<GradeCounts>(&["bucket grades"]);
@@ -144,7 +145,9 @@ fn of_operators(all: &mut Outputs) {
     all.add::<Vec<upgrade::Check>>(&["upgrade preflight"]);
     all.add::<Vec<MemberStatus>>(&["meta member ls"]);
     all.add::<Vec<SnapshotInfo>>(&["meta snapshot ls"]);
-    all.add::<SnapshotSummary>(&["meta snapshot save", "meta snapshot verify", "meta snapshot restore"]);
+    all.add::<SnapshotSummary>(&["meta snapshot save", "meta snapshot verify"]);
+    all.add::<super::cluster::restored::Restored>(&["meta snapshot restore"]);
+    all.add::<Vec<super::cluster::restored::Reviewed>>(&["meta allow-access"]);
     all.add::<Rebuilt>(&["meta rebuild"]);
     all.add::<Standing>(&["meta recover"]);
     all.add::<Recovered>(&["meta recover"]);

@@ -11,9 +11,9 @@ use tokio::sync::watch;
 use wmall_chain_api::{Hex, KeyFile, MemberSecret, Stage};
 use wmall_chain_runtime::council::Act;
 use wmall_chain_runtime::points::Program;
-use wmall_client::{Acknowledged, ChainError};
+use wmall_client::{Acknowledged, CheckedDraft};
 use wmall_dashboard::{Block, Cell, Document, Form};
-use wmall_ledger::{FinalReceipt, Transaction, Unsigned, encode};
+use wmall_ledger::{FinalReceipt, Unsigned, encode};
 use wmall_till::{Export, Till};
 
 use super::mall::checkout::Checkout;
@@ -35,7 +35,7 @@ pub(super) enum Plan {
     /// Sends a transaction of the wallet's account, unless its fee has risen above this.
     Own(Box<Unsigned>, u64, Option<Box<Checkout>>),
     /// Signs a council decision, and sends it if it has enough signatures then.
-    Decision(Box<Transaction>),
+    Decision(Box<CheckedDraft>),
     Import(Box<(Export, Program, MemberSecret)>),
     Catalogue(Box<Import>),
 }
@@ -110,11 +110,10 @@ async fn send(
     Ok(state)
 }
 
-async fn decide(site: &Site, key: &KeyFile, mut decision: Transaction) -> State {
+async fn decide(site: &Site, key: &KeyFile, checked: CheckedDraft) -> State {
+    // A decision that has all its signatures is sent as it is.
+    let decision = checked.clone().sign(key).unwrap_or_else(|_| checked.transaction().clone());
     let needed = usize::from(decision.unsigned.signatures);
-    if decision.signatures.len() < needed {
-        key.add_to(&mut decision);
-    }
     if decision.signatures.len() < needed {
         return State::Signed(
             encode(&decision),
@@ -130,7 +129,7 @@ async fn decide(site: &Site, key: &KeyFile, mut decision: Transaction) -> State 
     match site.chain.send(&decision).await {
         Ok(proof) => executed(site, &proof),
         Err(error) => {
-            let is_open = matches!(error, ChainError::Timeout { .. }) || error.is_unconfirmed();
+            let is_open = error.is_in_doubt();
             State::Failed(error.into(), is_open.then(|| decision.unsigned.id().into()))
         }
     }

@@ -15,15 +15,12 @@ use wmall_chain_runtime::members::Right;
 use wmall_chain_runtime::payments::Note;
 use wmall_chain_runtime::point::{BPS, POINT, POINT_DECIMALS};
 use wmall_chain_runtime::points::{Change, Customer, Entry, MemberId, Program};
-use wmall_chain_runtime::wmall::DECIDING_MODULES;
 use wmall_chain_runtime::{
     accounts, council, decode_act, error_code, exchange, members, payments, points, reserve, settlement,
 };
-use wmall_client::ChainClient;
+use wmall_client::{ChainClient, CheckedDraft};
 use wmall_dashboard::Cell;
 use wmall_ledger::{AccountId, AssetId, Body, MAX_LANES, Transaction, Unsigned, decode, show_key};
-use wmall_rbft::{Checker, Zip215};
-use wmall_runtime::clock::now_ms;
 use wmall_till::{Export, member_number};
 
 use super::actions::{Plan, Review};
@@ -201,7 +198,16 @@ impl Planner<'_> {
             }
             "refund" => {
                 let units = (!form.text("amount").is_empty()).then(|| amount(form, decimals)).transpose()?;
-                return record(Change::Reverse { sale: form.get("sale")?, units });
+                let sale: String = form.get("sale")?;
+                if units.is_none() {
+                    let query = json!({ "entry": { "merchant": merchant, "reference": sale } });
+                    let award = self.chain().query("points", query).await?;
+                    let left = award["reversible"].as_str().and_then(|units| units.parse::<u64>().ok());
+                    facts.extend(
+                        left.map(|left| ("points", Cell::text(self.visit.names.points(&merchant, left)))),
+                    );
+                }
+                return record(Change::Reverse { sale, units });
             }
             "offer_link" => points::Act::OfferLink {
                 merchant,
@@ -341,28 +347,19 @@ impl Planner<'_> {
 
     /// Checks a decision that this wallet has drafted, or that came in a file.
     async fn decision(&self, decision: Transaction) -> Result<Review> {
-        let (Transaction { unsigned, signatures }, (keys, needed)) =
-            (&decision, self.chain().council().await?);
-        let action = decode_act(&unsigned.body).filter(|(module, _)| DECIDING_MODULES.contains(module));
-        let is_valid = |signed: &wmall_ledger::Signed| {
-            keys.contains(&signed.key) && Zip215.check(&signed.key, &unsigned.id().0, &signed.signature)
-        };
+        let decision = CheckedDraft::decision(decision, self.chain().genesis())
+            .map_err(|why| invalid(why).hint("Nothing was signed."))?;
+        let Transaction { unsigned, signatures } = decision.transaction();
+        let (keys, needed) = self.chain().council().await?;
+        let action = decode_act(&unsigned.body);
+        let is_valid = |signed: &wmall_ledger::Signed| keys.contains(&signed.key);
         let is_complete = signatures.len() >= needed.into();
         let flaws = [
             (!keys.contains(&self.key.public()), "this wallet's key is not on the council"),
-            (unsigned.chain != self.chain().genesis().id().0.0, "this decision is for another chain"),
-            // A signature would also authorise the fee of a member's own account.
-            (
-                unsigned.sender != wmall_ledger::council()
-                    || unsigned.fee_payer.is_some()
-                    || action.is_none(),
-                "this is not a council decision",
-            ),
             (
                 unsigned.signatures != needed || !signatures.iter().all(is_valid),
                 "the decision's signatures are not those of the current council",
             ),
-            (unsigned.valid_until_ms < now_ms(), "this decision has expired; draft it again"),
             (
                 !is_complete && signatures.iter().any(|signed| signed.key == self.key.public()),
                 "you have signed this decision; pass it to another member",

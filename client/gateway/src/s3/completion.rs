@@ -119,17 +119,16 @@ async fn assemble(
     // The chunk ids of the parts, and those of the object.
     call.reserve(size >> 16).await?;
     let options = write::options(&upload.to, write::condition(call, &upload.to, headers).await?);
+    let keys = call.client().seal_keys(&upload.to.0).await.s3()?;
     // A part is in the bucket's pool, even if its file was first stored in another.
-    let fetch = async |Part { file, .. }| {
-        Ok::<_, s3s::S3Error>((call.client().manifest(&Source::File(file)).await.s3()?.0.into(), None))
+    let fetch = async |Part { file, attributes, .. }| {
+        let file = call.client().manifest(&Source::File(file)).await.s3()?.0.into();
+        let keys = keys.clone().map(|keys| keys.for_object(Some(&attributes)));
+        Ok::<_, s3s::S3Error>(write::SourceFile { file, pool: None, keys })
     };
     let fetches: Vec<_> = parts.into_iter().map(fetch).collect();
     let files: Vec<_> = stream::iter(fetches).buffered(CONCURRENT_MANIFESTS).try_collect().await?;
-    let keys = call.client().seal_keys(&upload.to.0).await.s3()?;
-    Ok((
-        write::concatenate(call, options, (&files, keys), (Purpose::Completion(upload.id), &stored)).await?,
-        stored,
-    ))
+    Ok((write::concatenate(call, options, &files, (Purpose::Completion(upload.id), &stored)).await?, stored))
 }
 
 pub(super) async fn complete_multipart_upload(

@@ -80,6 +80,7 @@ impl S3Access for Operations {
                 "this gateway does not support {operation}; it has no versioning, Object Lock, tags, ACLs, policies or server-side encryption"
             ));
         }
+        call.check_understood(operation, context.uri(), context.headers()).await?;
         if operation.starts_with("List") {
             call.reserve(LISTING_BYTES).await?;
         } else if matches!(operation, "CreateBucket" | "DeleteObjects" | "CompleteMultipartUpload") {

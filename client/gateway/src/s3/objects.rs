@@ -68,7 +68,7 @@ pub(super) async fn copy_object(
     let file = write::concatenate(
         call,
         options,
-        (&[(source.manifest, Some(source.pool))], source.keys),
+        &[write::SourceFile { file: source.manifest, pool: Some(source.pool), keys: source.keys }],
         (Purpose::Object, &stored),
     )
     .await?;

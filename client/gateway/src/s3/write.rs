@@ -24,8 +24,15 @@ use crate::error::{IntoS3, sha256_mismatch};
 use crate::objects::Object;
 
 pub(super) type Place = (BucketName, ObjectName);
-/// A stored file, and its pool if that is not the destination's.
-type SourceFile = (Arc<Manifest>, Option<PoolId>);
+
+/// A stored file that a write copies.
+pub(super) struct SourceFile {
+    pub(super) file: Arc<Manifest>,
+    /// `None` for the destination's pool.
+    pub(super) pool: Option<PoolId>,
+    /// Set if the file is sealed.
+    pub(super) keys: Option<SealKeys>,
+}
 
 /// Maximum size of one `PutObject` or part, in bytes.
 pub(super) const MAX_PUT_BYTES: u64 = 5 << 30;
@@ -159,22 +166,21 @@ pub(super) async fn source(
     }
 }
 
-/// Commits the concatenation of stored files, and moves only the bytes whose chunks cannot be shared. `keys` decrypt
-/// the files, if they are sealed.
+/// Commits the concatenation of stored files, and moves only the bytes whose chunks cannot be shared.
 pub(super) async fn concatenate(
     call: &Call,
     options: PutOptions,
-    (files, keys): (&[SourceFile], Option<SealKeys>),
+    files: &[SourceFile],
     (purpose, stored): (Purpose, &Attributes),
 ) -> S3Result<FileId> {
     call.reserve(
-        WRITER_BYTES + files.iter().map(|(file, _)| u64::from(file.chunk_size())).max().unwrap_or(0),
+        WRITER_BYTES + files.iter().map(|source| u64::from(source.file.chunk_size())).max().unwrap_or(0),
     )
     .await?;
-    let mut may_share = keys.is_none();
+    let mut may_share = files.iter().all(|source| source.keys.is_none());
     loop {
         let mut writer = call.client().writer(options.clone()).await.s3()?;
-        for (number, (file, pool)) in files.iter().enumerate() {
+        for (number, SourceFile { file, pool, keys }) in files.iter().enumerate() {
             let (pool, is_last) = (pool.unwrap_or(writer.pool()), number + 1 == files.len());
             let shared = if may_share { writer.share(file, pool, is_last).await.s3()? } else { 0 };
             let mut parts = call.gateway.content.stream(

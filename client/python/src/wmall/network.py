@@ -32,8 +32,8 @@ def untrusted() -> Iterator[None]:
 class Lagging(WmallError):
     """The validator lacks state that the client has already seen."""
 
-    def __init__(self, validator: Validator) -> None:
-        super().__init__("unreachable", f"{validator.address} is lagging behind the other validators")
+    def __init__(self, validator: Validator, why: str = "is lagging behind the other validators") -> None:
+        super().__init__("unreachable", f"{validator.address} {why}")
 
 
 @dataclass(frozen=True)

@@ -5,6 +5,7 @@ after a checkpoint proves that the first attempt has not executed and no longer 
 the validator that sent it still has the signed transaction.
 """
 
+import hmac
 import itertools
 import os
 import secrets
@@ -34,12 +35,19 @@ _BLOCK_PAGE = 16
 # The last of the 16 lanes is reserved for the validators' system transactions.
 _LANES = 15
 _SLOTS = 1 << 16
-_counter = itertools.count(secrets.randbelow(_SLOTS))
+_counter = itertools.count()
+_slot_key = secrets.token_bytes(32)
 
 
 def _next_slot() -> int:
-    """Returns the remainder of the next expiry time. It gives equal payments different ids, even after a fork."""
-    return next(_counter) + os.getpid() * 40_503
+    """Returns the remainder of the next expiry time. It gives equal payments different ids.
+
+    A secret permutation hides the counter, which would link the accounts of one process. A fork gets another one.
+    """
+    left, right = divmod(next(_counter) % _SLOTS, 256)
+    for step in range(10):
+        left, right = right, left ^ hmac.digest(_slot_key, f"{os.getpid()} {step} {right}".encode(), "sha256")[0]
+    return left * 256 + right
 
 
 @dataclass(frozen=True)
@@ -183,7 +191,7 @@ class _Delivery:
                 # A node that has just lost its seat can no longer relay, so followers come last.
                 if peer.is_behind and tries < count or peer.status["seat"] is None and tries + 1 < count:
                     self.is_busy = True
-                    raise Lagging(peer.validator)
+                    raise Lagging(peer.validator) if peer.is_behind else Lagging(peer.validator, "has no seat")
                 if self.submit(peer):
                     until, waits = min(deadline, time.monotonic() + (_FAILOVER_S << min(waits, 4))), waits + 1
                     with untrusted():

@@ -46,6 +46,7 @@ impl ClientInner {
         self: &Arc<Self>,
         bucket: &BucketName,
         name: &ObjectName,
+        with_attributes: bool,
     ) -> Result<ResolvedObject, RpcError> {
         // Start the wait now, so that a single call after a failed batch shares its timeout.
         self.deadline();
@@ -55,8 +56,8 @@ impl ClientInner {
             return result;
         }
         let (bucket, name) = (bucket.clone(), name.clone());
-        // Only gateways need the attributes, and earlier releases do not know that query.
-        let query = if self.acting_for.is_some() {
+        // Release 0.1.0 does not know the query for attributes.
+        let query = if with_attributes || self.acting_for.is_some() {
             Query::Described(bucket, name)
         } else {
             Query::Object { bucket, name }

@@ -16,6 +16,7 @@ use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio_util::task::AbortOnDropHandle;
 use tracing::Instrument;
 use wmall_manifest::Manifest;
+use wmall_proto::attributes::Attributes;
 use wmall_proto::file::{FilePage, FileRecord};
 use wmall_proto::rpc::batch::{MAX_PIECE_BYTES, ResolvedObject};
 use wmall_proto::rpc::{Query, QueryReply};
@@ -25,7 +26,7 @@ pub(crate) use hedge::Wanted;
 
 use crate::error::ClientError;
 use crate::grants::Origin;
-use crate::seal::{Opener, SealKeys, content_size};
+use crate::seal::{ID_BYTES, Opener, SealKeys, content_size};
 use crate::store::{Client, ClientInner, Progress, unexpected};
 
 /// Maximum bytes of chunks in flight.
@@ -115,9 +116,25 @@ impl Client {
     /// # Ok(()) }
     /// ```
     pub async fn get(&self, source: &Source, range: Option<Range<u64>>) -> Result<Download, ClientError> {
-        let keys = self.keys_for(source).await?;
-        let (manifest, pool) = self.manifest(source).await?;
+        let (page, pool, keys) = self.first_page_with_keys(source).await?;
+        let (manifest, pool) = self.complete_manifest(page, pool).await?;
         Download::new(self.inner.clone(), (Arc::new(manifest), pool), range, keys)
+    }
+
+    /// Like [`Client::get`] for a whole object, and also returns its attributes, which may be empty.
+    ///
+    /// # Errors
+    ///
+    /// As [`Client::get`].
+    pub async fn get_with_attributes(
+        &self,
+        bucket: &BucketName,
+        name: &ObjectName,
+    ) -> Result<(Download, Attributes), ClientError> {
+        let (found, keys) = self.inner.find(bucket, name, true).await?;
+        let (manifest, pool) = self.complete_manifest(found.file, Some(found.pool)).await?;
+        let download = Download::new(self.inner.clone(), (Arc::new(manifest), pool), None, keys?)?;
+        Ok((download, found.attributes.unwrap_or_default()))
     }
 
     /// Like [`Client::get`] for a file by id, and decrypts it with `keys`.
@@ -135,10 +152,15 @@ impl Client {
         Download::new(self.inner.clone(), (Arc::new(manifest), pool), range, Some(keys))
     }
 
-    async fn keys_for(&self, source: &Source) -> Result<Option<SealKeys>, ClientError> {
-        let Source::Object(bucket, _) = source else { return Ok(None) };
-        self.inner.need_map().await?;
-        self.seal_keys(bucket).await
+    async fn first_page_with_keys(
+        &self,
+        source: &Source,
+    ) -> Result<(FilePage, Option<PoolId>, Option<SealKeys>), ClientError> {
+        let Source::Object(bucket, name) = source else {
+            return Ok((self.first_page(source).await?.0, None, None));
+        };
+        let (found, keys) = self.inner.find(bucket, name, false).await?;
+        Ok((found.file, Some(found.pool), keys?))
     }
 
     /// Returns the whole of a small file.
@@ -147,8 +169,8 @@ impl Client {
     ///
     /// `OutOfBounds` if the file has more than `max_bytes`, or as [`Client::get`] and [`Download::next`].
     pub async fn read(&self, source: &Source, max_bytes: u64) -> Result<Vec<u8>, ClientError> {
-        let keys = self.keys_for(source).await?;
-        let ((page, pool), mut bytes) = (self.first_page(source).await?, Vec::new());
+        let (page, pool, keys) = self.first_page_with_keys(source).await?;
+        let mut bytes = Vec::new();
         if keys.as_ref().map_or(Ok(page.record.size), |_| content_size(page.record.size))? > max_bytes {
             return Err(RpcError::new(
                 ErrorCode::OutOfBounds,
@@ -179,7 +201,8 @@ impl Client {
         let (page, pool) = match source {
             Source::File(id) => (self.inner.file_page(*id, 0).await?, None),
             Source::Object(bucket, name) => {
-                let ResolvedObject { record, pool, file, .. } = self.inner.resolve(bucket, name).await?;
+                let ResolvedObject { record, pool, file, .. } =
+                    self.inner.resolve(bucket, name, false).await?;
                 if record.file != file.id {
                     return Err(unexpected().into());
                 }
@@ -318,6 +341,25 @@ impl Download {
     /// Returns the keys that decrypt the file, if it is sealed.
     pub fn keys(&self) -> Option<&SealKeys> {
         self.sealed.as_ref().map(|(keys, _)| keys)
+    }
+
+    /// Returns the one key that sealed the file, with which local content can be compared with the manifest.
+    ///
+    /// # Errors
+    ///
+    /// As [`Download::next`].
+    pub async fn sealing_key(&self) -> Result<Option<SealKeys>, ClientError> {
+        let Some(keys) = self.keys().filter(|keys| keys.count() > 1) else { return Ok(self.keys().cloned()) };
+        Ok(Some(keys.only(&self.key_id().await?)?))
+    }
+
+    /// Reads the first stored bytes. A shorter file is padded with zeros.
+    pub(crate) async fn key_id(&self) -> Result<[u8; ID_BYTES], ClientError> {
+        let mut id = [0; ID_BYTES];
+        let range = (self.manifest.size() > 0).then_some(0..ID_BYTES as u64);
+        let start = Self::new(self.store.clone(), (self.manifest.clone(), self.pool), range, None)?;
+        start.copy_to(&mut std::io::Cursor::new(&mut id[..]), None).await?;
+        Ok(id)
     }
 
     /// Returns the file's manifest.

@@ -173,6 +173,7 @@ impl Client {
                 buffer.clear();
                 buffer.reserve_exact(next);
             }
+            upload.keys = Some(keys);
             upload.content_size = Some(sealer.content_size());
             upload.append(&mut chunker, sealer.finish()?).await?;
         } else {

@@ -12,11 +12,12 @@ use wmall_proto::attributes::{Attributes, Purpose};
 use wmall_proto::chunk::{ChunkCommit, MAX_CHUNKS_PER_COMMIT};
 use wmall_proto::rpc::batch::MAX_PIECE_BYTES;
 use wmall_proto::rpc::{Ack, CommitOutcome, CommitRequest, MetadataRequest, Response};
-use wmall_proto::{BucketName, ChunkId, ErrorCode, PoolId, RpcError, UploadId};
+use wmall_proto::{BucketName, ChunkId, ErrorCode, FileId, PoolId, RpcError, UploadId};
 
 use super::chunk::{ChunkPut, Receipts};
 use super::options::{PutOptions, PutSummary};
 use crate::error::ClientError;
+use crate::seal::{SealKeys, Subject};
 use crate::store::{ClientInner, Progress, unexpected};
 
 /// Maximum bytes of chunks in flight.
@@ -53,6 +54,8 @@ pub(super) struct Upload {
     pub(super) annotation: Option<(Purpose, Attributes)>,
     /// Size of the content before it was sealed, if it was.
     pub(super) content_size: Option<u64>,
+    /// The keys of a sealed bucket.
+    pub(super) keys: Option<SealKeys>,
 }
 
 /// A chunk that is durable in the cluster.
@@ -98,6 +101,7 @@ impl Upload {
             bytes_done: 0,
             annotation: None,
             content_size: None,
+            keys: None,
         }
     }
 
@@ -261,6 +265,7 @@ impl Upload {
         if let Some(check) = &options.before_commit {
             check(manifest.id(), self.content_size.unwrap_or(size))?;
         }
+        self.complete_attributes(options, manifest.id())?;
         let commit = CommitRequest::File {
             upload: self.id,
             pool: self.pool,
@@ -286,6 +291,25 @@ impl Upload {
             new: outcome.new_file,
             tickets: self.tickets + outcome.tickets,
         }))
+    }
+
+    /// Adds what depends on the file's id: the default ETag, and the binding of a sealed object.
+    fn complete_attributes(&mut self, options: &PutOptions, file: FileId) -> Result<(), RpcError> {
+        if self.keys.as_ref().is_some_and(SealKeys::binds) {
+            self.annotation.get_or_insert((Purpose::Object, Attributes::default()));
+        }
+        let (Some((purpose, attributes)), Some((bucket, name))) = (&mut self.annotation, &options.object)
+        else {
+            return Ok(());
+        };
+        if attributes.etag.is_empty() {
+            attributes.etag = Attributes::default_etag(file);
+        }
+        if let Some(keys) = &self.keys {
+            let subject = Subject { bucket, name, purpose: *purpose, file };
+            *attributes = keys.seal_attributes(std::mem::take(attributes), Some(subject))?;
+        }
+        Ok(())
     }
 
     /// Stores a manifest block as a chunk, so that the file's chunk list can be recovered if the metadata is

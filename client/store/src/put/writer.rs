@@ -1,4 +1,4 @@
-//! Writes an object whose attributes are known only at its end, from bytes and from stored files. For gateways.
+//! Writes an object whose attributes are known only at its end, from bytes and from stored files.
 
 use wmall_manifest::{Chunker, Manifest};
 use wmall_proto::attributes::{Attributes, Purpose};
@@ -94,7 +94,7 @@ impl ObjectWriter {
         Ok(self.size - start)
     }
 
-    /// Commits the file.
+    /// Commits the file. An empty ETag becomes [`Attributes::default_etag`].
     ///
     /// # Errors
     ///
@@ -112,7 +112,8 @@ impl ObjectWriter {
         if let (Some(chunk), _) = self.chunker.finish() {
             self.upload.send_last(chunk).await?;
         }
-        self.upload.annotation = Some((purpose, self.place.seal(attributes)?));
+        self.upload.annotation = Some((purpose, attributes));
+        self.upload.keys = self.place.keys()?;
         match self.upload.finish(self.size, self.chunk_size, &self.options).await? {
             Put::Done(summary) => Ok(summary),
             Put::NeedChunks => {

@@ -6,22 +6,18 @@
 
 use std::io::{self, Read};
 use std::ops::Range;
-use std::sync::Arc;
 
 use aws_lc_rs::aead::{AES_256_GCM_SIV, Aad, LessSafeKey, Nonce, UnboundKey};
 use bytes::Bytes;
 use wmall_proto::{ErrorCode, RpcError};
 
+use super::keys::{ID_BYTES, Key, KeyId, SealKeys, UNDECRYPTABLE};
+
 /// Stored size of every segment but the last, in bytes. It divides the usual chunk sizes.
 pub const SEGMENT: usize = 64 << 10;
-/// Start of the reason of every error in decrypting.
-pub(crate) const UNDECRYPTABLE: &str = "the file cannot be decrypted";
-const ID_BYTES: usize = 8;
 const OVERHEAD: usize = ID_BYTES + 16;
 /// Bytes of content in a full segment.
 const PAYLOAD: usize = SEGMENT - OVERHEAD;
-
-type KeyId = [u8; ID_BYTES];
 
 /// Returns the stored size of content of this size.
 pub fn sealed_size(content: u64) -> u64 {
@@ -56,45 +52,14 @@ fn cipher(secret: &[u8; 32]) -> Result<LessSafeKey, RpcError> {
     UnboundKey::new(&AES_256_GCM_SIV, secret).map(LessSafeKey::new).map_err(RpcError::internal)
 }
 
-/// The keys of sealed content. The last one encrypts, and all of them decrypt.
-#[derive(Clone)]
-pub struct SealKeys(Arc<[(KeyId, [u8; 32])]>);
-
 impl SealKeys {
-    /// Creates the set from random secrets, the current one last.
-    pub fn new(secrets: impl IntoIterator<Item = [u8; 32]>) -> Self {
-        let id = |secret: &[u8; 32]| {
-            std::array::from_fn(|at| blake3::derive_key("wmall 2026 seal key id v1", secret)[at])
-        };
-        Self(secrets.into_iter().map(|secret| (id(&secret), secret)).collect())
-    }
-
-    /// Returns the number of keys.
-    pub fn count(&self) -> usize {
-        self.0.len()
-    }
-
-    fn find(&self, id: &[u8]) -> Result<&(KeyId, [u8; 32]), RpcError> {
-        self.0.iter().find(|(known, _)| known == id).ok_or_else(|| {
-            RpcError::new(ErrorCode::Denied, format!("{UNDECRYPTABLE} with any key that this client has"))
-                .hint(
-                    "after a rotation, try again in two seconds; `wmall get CID` downloads the stored bytes",
-                )
-        })
-    }
-
-    /// Returns only the key that sealed the file that starts with these bytes.
-    pub(crate) fn only_that_of(&self, start: &[u8]) -> Option<Self> {
-        Some(Self([*self.find(start.get(..ID_BYTES)?).ok()?].into()))
-    }
-
     /// Starts encrypting a file.
     ///
     /// # Errors
     ///
     /// `Internal` if there is no key.
     pub fn sealer(&self) -> Result<Sealer, RpcError> {
-        let (id, secret) = self.0.last().ok_or_else(|| RpcError::internal("there is no key to seal with"))?;
+        let Key { id, secret, .. } = self.current()?;
         Ok(Sealer { id: *id, cipher: cipher(secret)?, number: 0, buffer: Vec::new(), sealed: 0 })
     }
 
@@ -280,7 +245,7 @@ impl Opener {
         let (id, sealed) = segment.split_at_checked(ID_BYTES).ok_or_else(damaged)?;
         let known = match self.cipher.take().filter(|(known, _)| known == id) {
             Some(known) => known,
-            None => self.keys.find(id).and_then(|(id, secret)| Ok((*id, cipher(secret)?)))?,
+            None => self.keys.find(id).and_then(|Key { id, secret, .. }| Ok((*id, cipher(secret)?)))?,
         };
         let (number, start) = (self.stored.start / SEGMENT as u64, content.len());
         content.extend_from_slice(sealed);

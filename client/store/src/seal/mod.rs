@@ -1,11 +1,17 @@
 //! The formats of sealed data: encrypted content, readers' keys, and keyrings. docs/formats.md specifies them.
 
+mod binding;
 mod content;
+mod file_key;
 pub(crate) mod hpke;
 mod keyring;
+mod keys;
 mod reader;
 
-pub(crate) use self::content::UNDECRYPTABLE;
-pub use self::content::{Opener, SEGMENT, SealKeys, Sealer, content_size, sealed_size};
+pub(crate) use self::binding::Subject;
+pub use self::content::{Opener, SEGMENT, Sealer, content_size, sealed_size};
+pub use self::file_key::FileKey;
 pub use self::keyring::Keyring;
+pub use self::keys::SealKeys;
+pub(crate) use self::keys::{ID_BYTES, UNDECRYPTABLE, bound_twin, strict_mark};
 pub use self::reader::{ReaderId, ReaderKey};

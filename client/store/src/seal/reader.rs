@@ -58,11 +58,21 @@ impl ReaderId {
     ///
     /// `Internal` if there is no reader, or a reader is invalid.
     pub fn encrypt(readers: &[Self], content: &[u8]) -> Result<Vec<u8>, RpcError> {
+        Self::encrypt_with(readers, None, content)
+    }
+
+    pub(super) fn encrypt_with(
+        readers: &[Self],
+        extra: Option<&dyn age::Recipient>,
+        content: &[u8],
+    ) -> Result<Vec<u8>, RpcError> {
         // A decoded id has not been checked, and the library panics on a key of small order.
         let parse = |reader: &Self| Recipient::from_str(&Self::new(reader.0)?.to_string()).ok();
         let recipients: Option<Vec<Recipient>> = readers.iter().map(parse).collect();
         let recipients = recipients.ok_or_else(|| RpcError::internal("a reader's key is invalid"))?;
-        let encryptor = age::Encryptor::with_recipients(recipients.iter().map(|one| one as _));
+        let encryptor = age::Encryptor::with_recipients(
+            recipients.iter().map(|one| one as &dyn age::Recipient).chain(extra),
+        );
         let mut file =
             encryptor.map_err(RpcError::internal)?.wrap_output(Vec::new()).map_err(RpcError::internal)?;
         file.write_all(content).and_then(|()| file.finish()).map_err(RpcError::internal)
@@ -115,7 +125,7 @@ impl ReaderKey {
         }
     }
 
-    fn identity(&self) -> Option<Identity> {
+    pub(super) fn identity(&self) -> Option<Identity> {
         bech32::encode_upper::<Bech32>(SECRET, &self.0).ok()?.parse().ok()
     }
 
@@ -141,11 +151,14 @@ impl ReaderKey {
 
     /// Decrypts an age file. Returns `None` if it is for other readers, or is damaged.
     pub fn decrypt(&self, file: &[u8]) -> Option<Vec<u8>> {
-        let (identity, mut content) = (self.identity()?, Vec::new());
-        let mut stream =
-            age::Decryptor::new_buffered(file).ok()?.decrypt([&identity as _].into_iter()).ok()?;
-        stream.read_to_end(&mut content).ok().map(|_| content)
+        decrypt(&self.identity()?, file)
     }
+}
+
+pub(super) fn decrypt(identity: &dyn age::Identity, file: &[u8]) -> Option<Vec<u8>> {
+    let mut content = Vec::new();
+    let mut stream = age::Decryptor::new_buffered(file).ok()?.decrypt([identity].into_iter()).ok()?;
+    stream.read_to_end(&mut content).ok().map(|_| content)
 }
 
 #[cfg(test)]

@@ -62,11 +62,11 @@ impl Context<'_> {
 }
 
 impl State {
-    /// Returns what a key grants at `now_ms`, or `None` if it is unknown or expired.
+    /// Returns what a key grants at `now_ms`, or `None` if it is unknown, expired or on hold.
     pub fn key_grant(&self, id: &KeyId, now_ms: u64) -> Result<Option<KeyGrant>, StoreError> {
         let Some(stored) = self.store.get(&keys::access_key(id))? else { return Ok(None) };
         let (key, secret): StoredKey = decode(&stored)?;
-        if key.expires_ms.is_some_and(|at| at <= now_ms) {
+        if key.expires_ms.is_some_and(|at| at <= now_ms) || self.is_access_held()? {
             return Ok(None);
         }
         Ok(Some(KeyGrant { scopes: key.effective_scopes(&self.scopes(&key.user)?), user: key.user, secret }))

@@ -167,8 +167,7 @@ pub(crate) fn check_quota(
                  uploads; its quota is {quota}"
             );
             Err(RpcError::new(ErrorCode::QuotaExceeded, reason).hint(
-                "raise the quota with `wmall bucket set`, or wait for removed objects to expire; `wmall ls \
-                 --removed` lists them",
+                "raise the quota with `wmall bucket set`, or purge removed objects with `wmall rm --removed`",
             ))
         }
         _ => Ok(()),

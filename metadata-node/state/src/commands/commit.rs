@@ -59,7 +59,7 @@ pub(crate) enum CommitCheck {
 }
 
 impl Context<'_> {
-    /// Commits a file and makes it visible. `annotation` is set if a gateway wrote the file.
+    /// Commits a file and makes it visible. `annotation` is set if the file has attributes.
     pub(crate) fn commit_file(
         &mut self,
         file: FileCommit,
@@ -78,22 +78,26 @@ impl Context<'_> {
             CommitCheck::Good(judged) => judged,
             CommitCheck::Need(chunks) => return Ok(Response::NeedChunks(chunks)),
         };
+        let lists: Vec<u64> = parts.iter().map(|part| part.list).collect();
+        let rest: Vec<ChunkId> = chunks.iter().map(|chunk| chunk.id).collect();
+        let shared = match annotation {
+            Some((Purpose::Part(..), _)) => 0,
+            _ => self.shared_with_replaced(&file, &lists, &rest)?,
+        };
         if let Some(place) = &file.object {
             let bucket = self.bucket_in(&place.0, file.pool)?;
             let counts = |part: &&StagedPart| part.bucket.as_ref().is_some_and(|b| b.1 == bucket.made_at);
-            let staged = parts.iter().filter(counts).map(StagedPart::bytes).sum();
-            self.check_naming(place, &file, annotation.as_ref(), staged)?;
+            let staged: u64 = parts.iter().filter(counts).map(StagedPart::bytes).sum();
+            self.check_naming(place, &file, annotation.as_ref(), staged + shared)?;
         }
         for (number, part) in parts.iter().enumerate() {
             self.txn.remove(keys::upload_part(&file.upload, file.pool, number as u32));
             self.forget_part(&file.upload, file.pool, number as u32)?;
             self.unstage(part)?;
         }
-        let lists: Vec<u64> = parts.iter().map(|part| part.list).collect();
-        let rest = chunks.iter().map(|chunk| chunk.id).collect();
         let (new_file, tickets) = self.write_file(&file, root, (lists, rest), judged)?;
         if let Some(place) = &file.object {
-            self.apply_naming(place, &file, annotation)?;
+            self.apply_naming(place, &file, annotation, shared)?;
         }
         Ok(Response::Committed(CommitOutcome { index: self.index, new_file, tickets }))
     }
@@ -122,11 +126,12 @@ impl Context<'_> {
         place: &(BucketName, ObjectName),
         file: &FileCommit,
         annotation: Option<(Purpose, Attributes)>,
+        shared: u64,
     ) -> Result<(), Refusal> {
         if let Some((Purpose::Part(id, number), attributes)) = annotation {
             return self.add_part(place, (&id, number), file, attributes);
         }
-        self.point(place, file.id, file.size)?;
+        self.point(place, file.id, file.size, shared)?;
         let Some((purpose, attributes)) = annotation else { return Ok(()) };
         self.txn.put(keys::attributes(&keys::object(&place.0, &place.1)), &attributes);
         if let Purpose::Completion(id) = purpose { self.end_multipart(&id) } else { Ok(()) }

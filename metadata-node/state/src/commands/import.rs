@@ -30,7 +30,7 @@ impl Context<'_> {
                     );
                     return Err(RpcError::new(ErrorCode::Locked, reason).into());
                 }
-                self.point(&place, file, size)?;
+                self.point(&place, file, size, 0)?;
                 self.txn.put(key, &ObjectRecord { file, size, modified_ms });
             }
             Reference::Removed { bucket, name, modified_ms, removed_ms, due_ms } => {

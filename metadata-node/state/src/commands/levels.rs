@@ -106,6 +106,11 @@ impl State {
         self.require_level(GRANTS, "read grants")
     }
 
+    /// Like [`Self::check_role`], for the commands that follow a restore.
+    pub fn check_guarded_restores(&self) -> Result<(), RpcError> {
+        self.require_level(wmall_proto::release::GUARDED_RESTORES, "holds on access")
+    }
+
     /// Like [`Self::check_role`], for storing the keyring of a sealed bucket. Also checks its size.
     pub fn check_keyring(&self, keyring: &[u8]) -> Result<(), RpcError> {
         const MAX_KEYRING_BYTES: usize = 64 << 10;

@@ -18,6 +18,8 @@ pub(crate) mod operations;
 pub(crate) mod parts;
 pub(crate) mod pools;
 pub(crate) mod rebuild;
+mod restored_access;
+mod shared_chunks;
 pub(crate) mod tickets;
 pub(crate) mod uploads;
 

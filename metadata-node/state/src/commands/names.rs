@@ -85,12 +85,14 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// Points a name at a file. The caller must have called [`Context::check_set_name`] first.
+    /// Points a name at a file. The caller must have called [`Context::check_set_name`] first. The replaced
+    /// version is not charged for `shared` of its bytes.
     pub(crate) fn point(
         &mut self,
         (bucket, name): &(BucketName, ObjectName),
         file: FileId,
         size: u64,
+        shared: u64,
     ) -> Result<(), Refusal> {
         let key = keys::object(bucket, name);
         let before: Option<ObjectRecord> = self.txn.get(&key)?;
@@ -108,7 +110,7 @@ impl Context<'_> {
             self.index_reference((bucket, &key), &file, true)?;
             if let Some(old) = before {
                 self.index_reference((bucket, &key), &old.file, false)?;
-                self.keep_version(&mut record, name, old)?;
+                self.keep_version(&mut record, name, old, shared)?;
             }
         }
         self.txn.put(keys::bucket(bucket), &record);
@@ -139,7 +141,7 @@ impl Context<'_> {
             self.move_attributes(&keys::object(bucket, name), None)?;
             self.change_references(&object.file, -1)?;
         } else {
-            self.keep_version(&mut record, name, object)?;
+            self.keep_version(&mut record, name, object, 0)?;
         }
         self.txn.put(keys::bucket(bucket), &record);
         Ok(Response::Done)
@@ -151,14 +153,17 @@ impl Context<'_> {
         bucket: &mut Bucket,
         name: &ObjectName,
         object: ObjectRecord,
+        shared: u64,
     ) -> Result<(), Refusal> {
         let due_ms = self.now_ms.saturating_add(bucket.rules.undelete_ms);
         let version =
             self.add_version(bucket, name, &TrashRecord { object, removed_ms: self.now_ms, due_ms })?;
-        self.move_attributes(
-            &keys::object(&bucket.name, name),
-            Some(&keys::trash(&bucket.name, name, version)),
-        )
+        let key = keys::trash(&bucket.name, name, version);
+        if shared > 0 {
+            lower(&mut bucket.trash_bytes, shared);
+            self.txn.put(keys::shared_bytes(&key), &shared);
+        }
+        self.move_attributes(&keys::object(&bucket.name, name), Some(&key))
     }
 
     /// Stores the newest removed version of a name, and returns its number. The caller accounts for its reference to
@@ -202,9 +207,10 @@ impl Context<'_> {
         let trash = trash.ok_or_else(missing)?;
         let place = (bucket.clone(), name.clone());
         let file = (&trash.object.file, trash.object.size);
-        self.check_set_name(&place, Condition::Absent, file, (1, trash.object.size))?;
+        let charged = trash.object.size - self.shared_bytes(&keys::trash(bucket, name, version))?;
+        self.check_set_name(&place, Condition::Absent, file, (1, charged))?;
         // Add the new reference before dropping the old one, so that the file is not released in between.
-        self.point(&place, trash.object.file, trash.object.size)?;
+        self.point(&place, trash.object.file, trash.object.size, 0)?;
         self.move_attributes(&keys::trash(bucket, name, version), Some(&keys::object(bucket, name)))?;
         self.drop_version(bucket, name, version)?;
         Ok(Response::Done)
@@ -239,12 +245,16 @@ impl Context<'_> {
         let key = keys::trash(bucket, name, version);
         let Some(trash) = self.txn.get::<TrashRecord>(&key)? else { return Ok(()) };
         self.move_attributes(&key, None)?;
+        let shared = self.shared_bytes(&key)?;
+        if shared > 0 {
+            self.txn.remove(keys::shared_bytes(&key));
+        }
         self.index_reference((bucket, &key), &trash.object.file, false)?;
         self.txn.remove(key);
         self.txn.remove(keys::due(trash.due_ms, &Due::Trash(bucket.clone(), name.clone(), version)));
         if let Some(mut record) = self.txn.get::<Bucket>(&keys::bucket(bucket))? {
             lower(&mut record.trash, 1);
-            lower(&mut record.trash_bytes, trash.object.size);
+            lower(&mut record.trash_bytes, trash.object.size - shared);
             self.txn.put(keys::bucket(bucket), &record);
         }
         lower(&mut self.derived.counters.trash, 1);

@@ -3,8 +3,8 @@
 //!
 //! Files and chunks are written by the same code as in a commit, with the pieces found on disk standing in
 //! for receipts. Counters, references and repair tickets therefore come out as a commit would have left them.
-//! Data nodes know nothing of object names, buckets, users, tokens or noncurrent versions, so those are not
-//! recovered.
+//! Data nodes know nothing of object names, buckets, users, tokens or noncurrent versions, so those come only
+//! from a backup.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,16 +12,16 @@ use std::sync::Arc;
 use wmall_kv::StoreError;
 use wmall_manifest::{Manifest, file_of_one_chunk, full_parts};
 use wmall_proto::chunk::{ChunkRecord, MAX_CHUNKS_PER_COMMIT, PieceDigest, UNKNOWN_DIGEST};
-use wmall_proto::file::{FilePage, FileRecord, Pin};
+use wmall_proto::file::{FilePage, FileRecord, Pin, TrashRecord};
 use wmall_proto::rpc::{Ack, Condition, Response};
 use wmall_proto::{ChunkId, DiskId, FileId, PgId, PoolId, Release, RpcError, Topology, UploadId};
 
 use crate::LogId;
-use crate::command::FileCommit;
+use crate::command::{Due, FileCommit};
 use crate::commands::commit::CheckedChunk;
 use crate::context::{Context, Outcome, Refusal};
 use crate::derived::NO_EPOCH;
-use crate::lists::places;
+use crate::lists::{StoredFile, places};
 use crate::queries::QueryError;
 use crate::recent::ChangedPart;
 use crate::txn::decode;
@@ -101,16 +101,25 @@ fn lists_of(manifest: &Manifest) -> Vec<(Vec<ChunkId>, Vec<u32>)> {
 }
 
 impl State {
-    /// Initializes the state from a cluster map: pools, replica sets, nodes, disks and revocations. Clears
-    /// dirty marks, since the rebuild works out again which pieces are missing.
+    /// Gives an empty state, or that of a backup, a cluster map: pools, replica sets, nodes, disks and revocations.
+    /// Clears dirty marks and repair tickets, since the disks are verified again after the restore.
     pub fn adopt_map(&self, map: &Topology) -> Result<(), StoreError> {
-        let index = map.version + 1;
-        self.amend(index, |context| {
+        let last = self.read().applied.log_id;
+        let log_id =
+            last.map_or(LogId::new(1, 0, map.version + 1), |last| LogId { index: last.index + 1, ..last });
+        self.amend(log_id.index, |context| {
             let counters = &mut context.derived.counters;
-            counters.next_disk = map.disks.keys().map(|d| d.0).max().unwrap_or(0);
-            counters.next_pool = map.pools.keys().map(|p| p.0).max().unwrap_or(0);
-            // The nodes' releases are unknown, so start at the lowest level. An operator raises it again.
-            counters.feature_level = Release::own().oldest_level;
+            counters.next_disk = map.disks.keys().map(|d| d.0).fold(counters.next_disk, Ord::max);
+            counters.next_pool = map.pools.keys().map(|p| p.0).fold(counters.next_pool, Ord::max);
+            // Without a backup the nodes' releases are unknown. An operator raises the level again.
+            counters.feature_level = counters.feature_level.max(Release::own().oldest_level);
+            counters.tickets.clear();
+            context.derived.tickets.clear();
+            for outdated in [keys::NODES, keys::DISKS, keys::TICKETS, keys::JOBS, keys::LAYOUT_DRAFT] {
+                context.remove_under(outdated)?;
+            }
+            context.txn.put(keys::REBUILT_AT.to_vec(), &log_id.index);
+            context.change_topology(ChangedPart::Rest).members.clear();
             for (id, table) in &map.pools {
                 context.txn.put(keys::pool(*id), &table.pool);
             }
@@ -121,7 +130,7 @@ impl State {
                 context.txn.put(keys::disk(disk.id), disk);
             }
             for revocation in &map.revoked {
-                context.txn.put(keys::revoked(&revocation.actor), revocation);
+                context.adopt_revocation(revocation)?;
             }
             // The Raft membership is set up again from scratch.
             let mut clean = Topology { members: Vec::new(), ..map.clone() };
@@ -134,9 +143,50 @@ impl State {
             }
             *context.change_topology(ChangedPart::All) = clean;
             context.derived.counters.topology_version = map.version;
-            context.derived.applied.log_id = Some(LogId::new(1, 0, index));
+            context.derived.applied.log_id = Some(log_id);
             Ok(())
         })
+    }
+
+    /// Returns the files that only removed versions or an expiring pin keep.
+    pub fn expiring_files(&self) -> Result<std::collections::BTreeSet<FileId>, StoreError> {
+        let mut versions = BTreeMap::<FileId, u64>::new();
+        crate::txn::each(&*self.store, keys::DUE, |key, _| {
+            match keys::parse_due(key) {
+                Some((_, Due::Pin(file))) => _ = versions.entry(file).or_default(),
+                Some((_, Due::Trash(bucket, name, version))) => {
+                    if let Some(stored) = self.store.get(&keys::trash(&bucket, &name, version))? {
+                        *versions.entry(decode::<TrashRecord>(&stored)?.object.file).or_default() += 1;
+                    }
+                }
+                _ => {}
+            }
+            Ok(())
+        })?;
+        let mut expiring = std::collections::BTreeSet::new();
+        for (id, count) in versions {
+            let record = self.file_record(&id)?;
+            expiring.extend(
+                record.filter(|record| record.pin != Pin::Held && record.references == count).map(|_| id),
+            );
+        }
+        Ok(expiring)
+    }
+
+    fn file_record(&self, id: &FileId) -> Result<Option<FileRecord>, StoreError> {
+        self.store.get(&keys::file(id))?.map(|stored| Ok(decode::<StoredFile>(&stored)?.record)).transpose()
+    }
+
+    /// Returns whether a pool stores a file.
+    pub fn has_file(&self, pool: PoolId, id: &FileId) -> Result<bool, StoreError> {
+        Ok(self.file_record(id)?.is_some_and(|record| record.pools.contains(&pool)))
+    }
+
+    /// Returns whether a file or an upload refers to a chunk.
+    pub fn is_referenced(&self, pool: PoolId, chunk: &ChunkId) -> Result<bool, StoreError> {
+        let stored =
+            self.store.get(&keys::chunk(pool, chunk))?.as_deref().map(decode::<ChunkRecord>).transpose()?;
+        Ok(stored.is_some_and(|record| record.references > 0))
     }
 
     /// Writes recovered files, each pinned like a file uploaded without a name. Opens a repair ticket for
@@ -271,6 +321,10 @@ impl Context<'_> {
         let counters = &mut self.derived.counters;
         if std::mem::take(&mut counters.deletion_held) {
             counters.feed_epoch = epoch;
+            if self.derived.counters.feature_level >= wmall_proto::release::GUARDED_RESTORES {
+                self.remove_under(keys::WITNESSES)?;
+                self.txn.remove(keys::REBUILT_AT.to_vec());
+            }
             self.try_complete_all_moves()?;
         }
         Ok(Response::Done)

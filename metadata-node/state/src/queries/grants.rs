@@ -1,9 +1,11 @@
 //! Answers whether read grants are enforced, who may read a file, and which chunks a grant covers.
 
 use wmall_kv::StoreError;
+use wmall_proto::chunk::ChunkRecord;
+use wmall_proto::file::{FilePage, Pin};
 use wmall_proto::grant::{Enforcement, GRANT_CHUNKS, GrantKey};
 use wmall_proto::identity::Scope;
-use wmall_proto::{ChunkId, FileId};
+use wmall_proto::{BucketName, ChunkId, FileId};
 
 use super::QueryError;
 use crate::commands::grants::Policy;
@@ -11,7 +13,7 @@ use crate::lists::StoredFile;
 use crate::txn::decode;
 use crate::{State, keys};
 
-/// Maximum number of a file's buckets that are searched for a public one.
+/// Maximum number of a file's buckets that are searched.
 const MAX_BUCKETS: usize = 256;
 
 impl State {
@@ -46,7 +48,7 @@ impl State {
     pub fn is_readable(&self, file: &FileId, scopes: &[Scope]) -> Result<bool, StoreError> {
         for scope in scopes {
             let Some(bucket) = &scope.bucket else { return Ok(true) };
-            if !self.store.scan(&keys::references_in(file, bucket), None, 1)?.is_empty() {
+            if self.refers(bucket, "", file)? {
                 return Ok(true);
             }
         }
@@ -55,16 +57,52 @@ impl State {
 
     /// Returns whether a public bucket refers to the file; with `as_object`, only a current object counts.
     pub fn is_published(&self, file: &FileId, as_object: bool) -> Result<bool, StoreError> {
-        let (prefix, mut after) = (keys::references(file), None::<Vec<u8>>);
+        let kind = if as_object { "o" } else { "" };
+        let publishes = |bucket: &BucketName| {
+            Ok(self.store.get(&keys::public(bucket))?.is_some() && self.refers(bucket, kind, file)?)
+        };
+        Ok(!self.is_access_held()? && self.any_bucket(file, publishes)?)
+    }
+
+    /// Like [`Self::is_readable`], but removed versions and removed files do not count.
+    pub fn is_current(&self, file: &FilePage, scopes: &[Scope]) -> Result<bool, StoreError> {
+        let has = |bucket: &BucketName| {
+            Ok(self.refers(bucket, "o", &file.id)? || self.refers(bucket, "P", &file.id)?)
+        };
+        for scope in scopes {
+            let is_current = match (&scope.bucket, file.record.pin, file.record.references) {
+                (Some(bucket), ..) => has(bucket)?,
+                // A file that a rebuild derived from a chunk has neither a pin nor a name.
+                (None, Pin::Held, _) | (None, Pin::None, 0) => true,
+                (None, ..) => self.any_bucket(&file.id, has)?,
+            };
+            if is_current {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Returns whether a record of the bucket, whose key starts with `kind`, refers to the file.
+    fn refers(&self, bucket: &BucketName, kind: &str, file: &FileId) -> Result<bool, StoreError> {
+        let prefix = [&keys::references_in(file, bucket), kind.as_bytes()].concat();
+        Ok(!self.store.scan(&prefix, None, 1)?.is_empty())
+    }
+
+    /// Returns whether one of the buckets that refer to the file meets a condition.
+    fn any_bucket(
+        &self,
+        file: &FileId,
+        condition: impl Fn(&BucketName) -> Result<bool, StoreError>,
+    ) -> Result<bool, StoreError> {
+        let prefix = keys::references(file);
+        let mut after = None::<Vec<u8>>;
         for _ in 0..MAX_BUCKETS {
             let next = self.store.scan(&prefix, after.as_deref(), 1)?.pop();
             let Some(bucket) = next.and_then(|(key, _)| keys::bucket_in(&key[prefix.len() - 1..])) else {
                 break;
             };
-            let objects = [&keys::references_in(file, &bucket)[..], b"o"].concat();
-            if self.store.get(&keys::public(&bucket))?.is_some()
-                && !(as_object && self.store.scan(&objects, None, 1)?.is_empty())
-            {
+            if condition(&bucket)? {
                 return Ok(true);
             }
             after = Some([&prefix, bucket.as_str().as_bytes(), &[1]].concat());
@@ -90,11 +128,18 @@ impl State {
         Ok(chunks)
     }
 
-    /// Returns whether deletion is held after a restore, and the metadata has no record of any of the chunks.
+    /// Returns whether deletion is held after a restore, and each chunk is unknown or was found only by a rebuild.
     pub fn are_lost(&self, chunks: &[ChunkId]) -> Result<bool, StoreError> {
+        let rebuilt_at = self.store.get(keys::REBUILT_AT)?.as_deref().map(decode::<u64>).transpose()?;
         for pool in self.topology().pools.keys() {
             for chunk in chunks {
-                if self.store.get(&keys::chunk(*pool, chunk))?.is_some() {
+                let record = self
+                    .store
+                    .get(&keys::chunk(*pool, chunk))?
+                    .as_deref()
+                    .map(decode::<ChunkRecord>)
+                    .transpose()?;
+                if record.is_some_and(|record| Some(record.committed_at) != rebuilt_at) {
                     return Ok(false);
                 }
             }

@@ -157,6 +157,7 @@ impl State {
                 let events = pairs.iter().map(|(_, value)| decode(value)).collect::<Result<_, _>>()?;
                 Ok(QueryReply::Events { events, more })
             }
+            Query::AccessHeld => Ok(QueryReply::AccessHeld(self.is_access_held()?)),
             Query::Enforcement => Ok(QueryReply::Enforcement(self.enforcement()?)),
             Query::Grant { .. } | Query::Salvage { .. } => {
                 Err(RpcError::internal("a grant depends on its caller").into())

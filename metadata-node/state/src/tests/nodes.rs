@@ -291,3 +291,16 @@ fn disks_are_bounded_before_anything_is_registered() {
     m.register(1, 99).unwrap();
     assert_ne!(m.state.encoded_map(), encoded, "another version");
 }
+
+#[test]
+fn a_restore_adopts_only_revocations_that_two_data_nodes_report() {
+    let mut m = Machine::new();
+    m.state.begin_again(Membership::default()).unwrap();
+    let revocation = wmall_proto::identity::Revocation { actor: user(), before: 77, at_ms: u64::MAX };
+    for (node, adopted) in [("one", 0), ("one", 0), ("two", 1)] {
+        m.run(Command::MergeRevocations(node.parse().unwrap(), vec![revocation.clone()])).unwrap();
+        assert_eq!(m.state.topology().revoked.len(), adopted);
+    }
+    assert_eq!(m.state.missing_revocations(vec![revocation]), []);
+    m.assert_same_after_reload();
+}

@@ -102,16 +102,24 @@ impl Recipient {
             return Err(Failure::usage(why).hint("nothing was sent; use the payee's address"));
         }
         let (owner, genesis) = (AccountId::of(&self.id.0), chain.genesis());
-        let is_used = async || {
-            let found = chain.any().await.ok()?.account(owner.into(), None).await.ok()?;
+        let is_used = async |account: AccountId| {
+            let found = chain.any().await.ok()?.account(account.into(), None).await.ok()?;
             Some(!found.holdings.is_empty() || found.nonces.iter().any(|nonce| *nonce > 0))
         };
         let mut founders =
             genesis.validators.iter().map(|validator| &validator.key).chain(&genesis.council.keys);
         let is_founder = founders.any(|key| *key == self.id.0);
-        if !self.is_address && (is_founder || is_used().await == Some(true)) {
+        if !self.is_address && (is_founder || is_used(owner).await == Some(true)) {
             return Err(
                 Failure::usage(BadAddress::KeyAsAccount(owner)).hint("nothing was sent; use the address")
+            );
+        }
+        if !self.is_address
+            && std::io::IsTerminal::is_terminal(&std::io::stderr())
+            && is_used(self.id).await == Some(false)
+        {
+            eprintln!(
+                "warning: this account is unused, and hexadecimal digits could be a public key; prefer addresses"
             );
         }
         Ok(self.id)

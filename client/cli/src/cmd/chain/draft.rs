@@ -8,10 +8,10 @@ use serde::Serialize;
 use serde_json::Value;
 use wmall_chain_api::{Hex, KeyFile};
 use wmall_chain_runtime::{decode_act, market, shielded, wmall};
-use wmall_client::{ChainClient, Provable};
+use wmall_client::{ChainClient, CheckedDraft, InvalidDraft, Provable};
 use wmall_ledger::Unsigned;
 use wmall_ledger::json::Decimal;
-use wmall_ledger::{AccountId, Body, Transaction, decode, encode, show_key};
+use wmall_ledger::{AccountId, AssetId, Body, Transaction, decode, encode, show_key};
 
 use super::account::{SignArgs, load};
 use super::amount::Labels;
@@ -19,7 +19,7 @@ use super::receipt::summary;
 use crate::cmd::context::Context;
 use crate::cmd::files::{read, replace};
 use crate::exit::Failure;
-use crate::output::time;
+use crate::output::{printable, time};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum DraftCommand {
@@ -42,6 +42,8 @@ pub(crate) enum DraftCommand {
 pub(crate) struct Draft {
     id: Hex,
     sender: AccountId,
+    /// The account that pays the fee, and whose permit applies.
+    fee_payer: AccountId,
     summary: String,
     module: Option<&'static str>,
     action: Option<Value>,
@@ -52,6 +54,16 @@ pub(crate) struct Draft {
     /// Number of signatures that it needs.
     needed: u8,
     signed_by: Vec<Hex>,
+}
+
+impl From<InvalidDraft> for Failure {
+    fn from(error: InvalidDraft) -> Self {
+        Self::usage(error).hint(match error {
+            InvalidDraft::OtherChain => "choose that chain's configuration with --config",
+            InvalidDraft::Complete => "send it with `chain submit`",
+            _ => "nothing was signed; `wmall chain draft show` shows what the file does",
+        })
+    }
 }
 
 pub(super) fn parse_shared(text: &str) -> Result<AccountId, String> {
@@ -92,6 +104,7 @@ async fn show(context: &Context, chain: &ChainClient, draft: &Transaction) -> Re
     let shown = Draft {
         id: unsigned.id().into(),
         sender: unsigned.sender,
+        fee_payer: unsigned.fee_payer.unwrap_or(unsigned.sender),
         summary: Labels::of_texts(chain, [&text]).await.apply(&text),
         module,
         action,
@@ -100,16 +113,28 @@ async fn show(context: &Context, chain: &ChainClient, draft: &Transaction) -> Re
         needed: unsigned.signatures,
         signed_by: draft.signatures.iter().map(|signed| Hex(signed.key)).collect(),
     };
-    context.format.print(&shown, |Draft { id, sender, summary, max_fee, valid_until_ms, needed, signed_by, .. }| {
-        let signers: String = signed_by.iter().map(|key| format!("  signed by {}\n", show_key(&key.0))).collect();
-        let next = if signed_by.len() < (*needed).into() { how_to_sign(unsigned) } else { "send it with `chain submit`" };
-        format!(
-            "draft {id}\n  sender    {}\n  action    {summary}\n  fee       at most {max_fee} units\n  expires   {}\n\
-             {signers}{} of {needed} signatures; {next}",
-            sender.address(),
-            time(*valid_until_ms),
-            signed_by.len()
-        )
+    let fee_asset = chain.parameters().await.map(|parameters| AssetId(parameters.fees.asset));
+    let fee = match fee_asset {
+        Ok(asset) => Labels::of(chain, [asset]).await.show(asset, shown.max_fee).to_string(),
+        Err(_) => format!("{} units", shown.max_fee),
+    };
+    context.format.print(&shown, |shown| {
+        // A summary may leave fields out.
+        let action = shown.action.as_ref().map_or("unknown to this release".into(), Value::to_string);
+        let facts = [
+            ("sender", shown.sender.address()),
+            ("action", shown.summary.clone()),
+            ("in full", printable(&action)),
+            ("fee", format!("at most {fee}, paid by {}", shown.fee_payer.address())),
+            ("expires", time(shown.valid_until_ms)),
+        ];
+        let signers = shown.signed_by.iter().map(|key| ("signed by", show_key(&key.0)));
+        let lines: String =
+            facts.into_iter().chain(signers).map(|(name, text)| format!("  {name:<10}{text}\n")).collect();
+        let count = shown.signed_by.len();
+        let next =
+            if count < shown.needed.into() { how_to_sign(unsigned) } else { "send it with `chain submit`" };
+        format!("draft {}\n{lines}{count} of {} signatures; {next}", shown.id, shown.needed)
     })
 }
 
@@ -122,19 +147,16 @@ fn other_party(body: &Body) -> Option<AccountId> {
 }
 
 /// Signs a draft, unless the key belongs to none of the accounts that must sign.
-async fn sign(chain: &ChainClient, draft: &mut Transaction, key: &KeyFile) -> Result<(), Failure> {
-    if draft.signatures.len() >= draft.unsigned.signatures.into() {
-        return Err(Failure::usage("the draft has all its signatures").hint("send it with `chain submit`"));
-    }
-    let Unsigned { sender, fee_payer, body, .. } = &draft.unsigned;
+async fn sign(chain: &ChainClient, draft: Transaction, key: &KeyFile) -> Result<Transaction, Failure> {
+    let draft = CheckedDraft::new(draft, chain.genesis())?;
+    let Unsigned { sender, fee_payer, body, .. } = &draft.transaction().unsigned;
     for account in [Some(*sender), *fee_payer, other_party(body)].into_iter().flatten() {
         if chain
             .keys_of(&account)
             .await?
             .map_or(account == key.account(), |keys| keys.contains(&key.public()))
         {
-            key.add_to(draft);
-            return Ok(());
+            return Ok(draft.sign(key)?);
         }
     }
     Err(Failure::usage(format!(
@@ -154,10 +176,10 @@ pub(super) async fn create(
 ) -> Result<(), Failure> {
     check_replaceable::<Transaction>(file)?;
     action.cosigner = action.cosigner.or(other_party(&action.body));
-    let mut draft = chain.draft_proven(account.unwrap_or(key.account()), fee_payer, &action).await?;
-    sign(chain, &mut draft, key).await?;
-    replace(file, &encode(&draft))?;
-    show(context, chain, &draft).await
+    let draft = chain.draft_proven(account.unwrap_or(key.account()), fee_payer, &action).await?;
+    let signed = sign(chain, draft, key).await?;
+    show(context, chain, &signed).await?;
+    replace(file, &encode(&signed))
 }
 
 pub(super) async fn run(
@@ -168,10 +190,9 @@ pub(super) async fn run(
     match command {
         DraftCommand::Show { file } => show(context, chain, &read_draft(chain, &file)?).await,
         DraftCommand::Sign { sign: args, file } => {
-            let mut draft = read_draft(chain, &file)?;
-            sign(chain, &mut draft, &load(&args.key)?).await?;
-            replace(&file, &encode(&draft))?;
-            show(context, chain, &draft).await
+            let signed = sign(chain, read_draft(chain, &file)?, &load(&args.key)?).await?;
+            show(context, chain, &signed).await?;
+            replace(&file, &encode(&signed))
         }
     }
 }

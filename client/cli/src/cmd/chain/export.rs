@@ -44,7 +44,9 @@ fn name(height: u64) -> String {
 }
 
 fn write(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
-    std::fs::write(path, bytes).map_err(|e| Failure::local(format!("cannot write {}", path.display()), &e))
+    wmall_runtime::key_material::protect(path)
+        .and_then(|()| std::fs::write(path, bytes))
+        .map_err(|e| Failure::local(format!("cannot write {}", path.display()), &e))
 }
 
 fn bad(why: impl ToString) -> Failure {

@@ -137,7 +137,7 @@ fn found(
     if let Some(there) = validators.iter().map(|v| validator_dir(dir, &v.name)).find(|folder| folder.exists())
     {
         return Err(Failure::usage(format!("{} already exists", there.display())).hint(
-            "remove it if it is left over from an interrupted `chain init`; otherwise choose another \
+            "it may hold a key: move it aside if it is left over from an interrupted `chain init`; otherwise choose another \
                  validator name",
         ));
     }

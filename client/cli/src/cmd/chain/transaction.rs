@@ -9,7 +9,7 @@ use serde::Serialize;
 use wmall_chain_api::{Hex, KeyFile, SimulationView, Stage, TransactionState};
 use wmall_chain_runtime::payments::Referenced;
 use wmall_chain_runtime::records::Record;
-use wmall_client::{Acknowledged, ChainClient, ChainError, Provable};
+use wmall_client::{Acknowledged, ChainClient, Provable};
 use wmall_ledger::{AccountId, Body, Transaction, Unsigned};
 use wmall_rbft::PublicKey;
 
@@ -214,7 +214,7 @@ pub(crate) async fn submit(
         }
     }
     let sent = chain.send_until(transaction, stage(args)).await.map_err(|error| {
-        let is_open = matches!(error, ChainError::Timeout { .. }) || error.is_unconfirmed();
+        let is_open = error.is_in_doubt();
         let is_stale =
             transaction.unsigned.sender == wmall_ledger::council() && error.to_string().contains("nonce");
         let failure = Failure::from(error).in_doubt(is_open.then_some((id, expiry)));

@@ -5,9 +5,11 @@
 use clap::Subcommand;
 use wmall_chain_api::StatusView;
 use wmall_client::{ChainClient, ChainError, Client, chain_health, harm_of_deletion};
-use wmall_proto::health::{Finding, Severity, gateway_health, health_with, keep_deletion_held, worst};
+use wmall_proto::health::{
+    Finding, Severity, access_health, gateway_health, health_with, keep_deletion_held, worst,
+};
 use wmall_proto::job::Operation;
-use wmall_proto::release::GATEWAYS;
+use wmall_proto::release::{GATEWAYS, GUARDED_RESTORES};
 use wmall_proto::{Address, BucketName};
 
 use crate::cmd::context::Context;
@@ -52,7 +54,11 @@ pub(crate) async fn run(context: &Context, command: Option<HealthCommand>) -> Re
     }
     let (status, answers) = (store.status().await?, validator_statuses(context).await?);
     let gateways = if status.feature_level >= GATEWAYS { store.gateways().await? } else { Vec::new() };
-    let mut findings = health_with(&status, &[gateway_health(&gateways), chain_health(&answers)].concat());
+    let is_access_held = status.feature_level >= GUARDED_RESTORES && store.is_access_held().await?;
+    let mut findings = health_with(
+        &status,
+        &[gateway_health(&gateways), access_health(is_access_held), chain_health(&answers)].concat(),
+    );
     // Only validators know when deletion is safe again. If none are configured, the default advice explains
     // what to check.
     if status.deletion_held && harm_of_deletion(&answers, store.topology().version).is_some() {

@@ -9,11 +9,12 @@ use wmall_runtime::{OutFile, ScratchFolder};
 
 use super::health::{archive_at_risk, validator_statuses};
 use super::recover::RecoverArgs;
+use super::restored::{Restored, WARNING};
 use crate::cmd::context::Context;
 use crate::cmd::nodes::node_config;
 use crate::cmd::render::describe;
 use crate::exit::Failure;
-use crate::output::{bytes, line, table, time};
+use crate::output::{bytes, table, time};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum MetaCommand {
@@ -25,11 +26,14 @@ pub(crate) enum MetaCommand {
     Member(MemberCommand),
     /// Rebuild a metadata snapshot from the contents of the data nodes.
     ///
-    /// This is the last resort when all metadata nodes and all backups are lost. Files become readable by CID
-    /// again, but object names are not recovered.
+    /// With --backup, the result is that backup and all newer files. Files that no backup lists become readable by
+    /// CID again, but their object names are not recovered.
     Rebuild {
         /// Snapshot file to write.
         file: PathBuf,
+        /// Snapshot to start from.
+        #[arg(long, value_name = "FILE")]
+        backup: Option<PathBuf>,
         /// Name and address of a data node to query. The other data nodes in its cluster map are queried too.
         /// Repeatable.
         #[arg(long = "data", required = true, value_name = "NAME=HOST:PORT")]
@@ -47,6 +51,12 @@ pub(crate) enum MetaCommand {
     /// The survivor becomes the only member and keeps its whole log. Changes that only the lost members had
     /// acknowledged are lost.
     Recover(RecoverArgs),
+    /// Review the access that a metadata restore brought back, and let gateways serve again.
+    AllowAccess {
+        /// Only list the users, access keys, public buckets and retention periods.
+        #[arg(long)]
+        dry_run: bool,
+    },
     /// Re-enable deletion of data after a metadata restore.
     ///
     /// A restore suspends deletion. Check your data before you run this command.
@@ -131,10 +141,11 @@ pub(crate) async fn run(context: &Context, command: MetaCommand) -> Result<(), F
     match command {
         MetaCommand::Snapshot(command) => snapshot(context, command).await,
         MetaCommand::Member(command) => member(context, command).await,
-        MetaCommand::Rebuild { file, data, map_of, without_silent } => {
-            rebuild(context, &file, &data, (map_of.as_ref(), without_silent)).await
+        MetaCommand::Rebuild { file, backup, data, map_of, without_silent } => {
+            rebuild(context, &file, backup.as_deref(), &data, (map_of.as_ref(), without_silent)).await
         }
         MetaCommand::Recover(args) => super::recover::recover(context, &args).await,
+        MetaCommand::AllowAccess { dry_run } => super::restored::allow_access(context, dry_run).await,
         MetaCommand::AllowDeletion { force, archive_checked } => {
             let store = context.connect().await?;
             if !force && !archive_checked && store.status().await?.deletion_held {
@@ -184,16 +195,18 @@ async fn snapshot(context: &Context, command: SnapshotCommand) -> Result<(), Fai
                 _ => Failure::local(format!("cannot restore {}", file.display()), &e),
             };
             let (summary, life) = restore(&config, &file, life).await.map_err(failed)?;
-            context.format.print(&summary, describe)?;
-            if config.raw.members.len() > 1 {
-                let file = file.display();
-                line(&format!("on the other members: wmall meta snapshot restore {file} --life {life}"))?;
-            }
-            line(&format!(
-                "{} is ready; once all members are restored, start them and check your data; deletion \
-                 stays suspended, and `wmall health` lists what to check before you allow it again",
-                config.raw.name
-            ))
+            context.format.print(&Restored { summary, life: life.to_string() }, |Restored { summary, life }| {
+                let others = format!("on the other members: wmall meta snapshot restore {} --life {life}\n", file.display());
+                format!(
+                    "{}\n{}{} is ready; once all members are restored, start them and check your data; deletion \
+                     stays suspended, and `wmall health` lists what to check before you allow it again",
+                    describe(summary),
+                    if config.raw.members.len() > 1 { &others } else { "" },
+                    config.raw.name
+                )
+            })?;
+            eprintln!("{WARNING}");
+            Ok(())
         }
         SnapshotCommand::Ls => {
             let store = context.connect().await?;
@@ -235,12 +248,20 @@ async fn save(context: &Context, file: &Path, from: Option<&wmall_proto::NodeNam
 async fn rebuild(
     context: &Context,
     file: &Path,
+    backup: Option<&Path>,
     data: &[MetadataAddress],
     (map_of, without_silent): (Option<&NodeName>, bool),
 ) -> Result<(), Failure> {
+    if backup
+        .and_then(|backup| backup.canonicalize().ok())
+        .is_some_and(|backup| file.canonicalize().is_ok_and(|file| file == backup))
+    {
+        return Err(Failure::usage("the result would overwrite the backup").hint("choose another file"));
+    }
     let config = context.client_config()?;
     let failed = |e| Failure::local("cannot rebuild the metadata", &e);
-    let rebuilding = wmall_metadata_node::rebuild(&config.identity_dir, data, map_of, without_silent, file);
+    let rebuilding =
+        wmall_metadata_node::rebuild_onto(backup, &config.identity_dir, data, map_of, without_silent, file);
     let rebuilt = rebuilding.await;
     let rebuilt = rebuilt.map_err(failed)?;
     if !context.quiet {

@@ -14,6 +14,7 @@ pub(crate) mod layout;
 pub(crate) mod meta;
 pub(crate) mod process;
 pub(crate) mod recover;
+pub(crate) mod restored;
 pub(crate) mod status;
 pub(crate) mod support;
 pub(crate) mod top;

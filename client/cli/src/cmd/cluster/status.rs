@@ -17,7 +17,18 @@ pub(crate) async fn status(context: &Context) -> Result<(), Failure> {
     let changed =
         if context.format == Format::Table { changed_settings(&store, &status).await } else { String::new() };
     store.close().await;
-    context.format.print(&status, |status| describe(status) + &changed)
+    let halt = if context.format == Format::Table { chain_halt(context).await? } else { None };
+    let halt = halt.map(|halt| format!("{halt}\nThe store: ")).unwrap_or_default();
+    context.format.print(&status, |status| format!("{halt}{}{changed}", describe(status)))
+}
+
+/// Says why the configured chain produces no blocks, if it does not.
+async fn chain_halt(context: &Context) -> Result<Option<String>, Failure> {
+    let statuses = super::health::validator_statuses(context).await?;
+    if !statuses.is_empty() && statuses.iter().all(|(_, status)| status.is_err()) {
+        return Ok(Some("The chain may be halted: no validator responds".into()));
+    }
+    Ok(wmall_client::halt_of(&statuses).map(|why| format!("The chain is halted: {why}")))
 }
 
 /// Returns a table of the settings that were changed at run time and differ from the nodes' configuration

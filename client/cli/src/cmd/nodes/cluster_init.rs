@@ -48,7 +48,7 @@ pub(crate) struct ClusterIssueArgs {
     /// Name of the node or user that the certificate is for.
     #[arg(long)]
     pub(crate) name: NodeName,
-    /// Identity directory to write. An existing identity in it is replaced.
+    /// Identity directory to write. An existing identity in it is moved to a subdirectory.
     #[arg(long)]
     pub(crate) out: PathBuf,
     /// Validity period of the certificate.
@@ -124,11 +124,28 @@ pub(crate) fn second_port(port: u16) -> u16 {
     port.checked_add(STEP).unwrap_or_else(|| port - STEP)
 }
 
+/// Copies the keys that a new identity replaces, with their certificates, into a subdirectory.
+fn keep_earlier_keys(identity: &std::path::Path) -> Result<(), Failure> {
+    let kept = identity.join(format!("replaced-{}", wmall_runtime::clock::now_ms()));
+    for name in ["key.pem", "cert.pem", "ca.pem", "issuer.key", "issuer.pem"]
+        .into_iter()
+        .filter(|name| identity.join(name).exists())
+    {
+        crate::cmd::files::create_directory(&kept)?;
+        crate::cmd::files::write_secret(&kept.join(name), &crate::cmd::files::read(&identity.join(name))?)?;
+    }
+    if kept.exists() {
+        eprintln!("the earlier identity is kept in {}", kept.display());
+    }
+    Ok(())
+}
+
 /// Issues a certificate offline, with the CA in the directory of `cluster init`.
 fn issue(args: &ClusterIssueArgs) -> Result<(), Failure> {
     let failed = |e| Failure::local("cannot issue the certificate", &e);
     let issuer = Issuer::load(&args.dir.join("ca")).map_err(failed)?;
     let role = Role::from(args.role);
+    keep_earlier_keys(&args.out)?;
     issuer.issue(&args.out, role, &args.name, args.lifetime).map_err(failed)?;
     if role == Role::Metadata {
         let (certificate, key) = issuer.to_pem();

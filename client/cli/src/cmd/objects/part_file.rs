@@ -111,7 +111,10 @@ impl PartFile {
     ) -> Result<u64, ClientError> {
         let failed = |source| ClientError::Local { what: "writing the output", source };
         let (file, chunks) = (self.file.try_clone().map_err(failed)?, download.manifest().clone());
-        let (keys, size) = (download.keys().cloned(), download.size());
+        let has_content = older.is_some() || file.metadata().map_err(failed)?.len() > 0;
+        // The object may predate a rotation of the key.
+        let keys = if has_content { download.sealing_key().await? } else { download.keys().cloned() };
+        let size = download.size();
         let checking = tokio::task::spawn_blocking(move || {
             missing_ranges(&file, older.as_ref(), &chunks, keys.map(|keys| (keys, size)))
         });

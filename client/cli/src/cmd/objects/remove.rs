@@ -1,13 +1,15 @@
 //! `wmall rm` and `undelete`.
 
+use std::ops::RangeInclusive;
+
 use wmall_client::Source;
 use wmall_proto::FileId;
 use wmall_proto::rpc::Condition;
 
-use super::tree::{self, Remote};
+use super::tree::{self, ALL_VERSIONS, Remote, Removed};
 use crate::cmd::consent;
 use crate::cmd::context::Context;
-use crate::cmd::parse::{parse_file, parse_source, source_or_prefix, suggest_recursive};
+use crate::cmd::parse::{parse_file, source_or_prefix, suggest_recursive};
 use crate::exit::Failure;
 
 #[derive(Debug, clap::Args)]
@@ -21,12 +23,15 @@ pub(crate) struct RmArgs {
     /// With -r, list what would be removed, and change nothing.
     #[arg(long, requires = "recursive")]
     dry_run: bool,
-    /// With -r and --purge, do not ask for confirmation.
+    /// With -r and --purge or --removed, do not ask for confirmation.
     #[arg(long, short, requires = "recursive")]
     yes: bool,
     /// Remove it permanently, so that `wmall undelete` cannot restore it.
     #[arg(long)]
     pub(crate) purge: bool,
+    /// Permanently delete only the removed and replaced versions, and keep the current objects.
+    #[arg(long, conflicts_with = "if_match")]
+    removed: bool,
     /// Remove the object only if it currently refers to the file with this CID.
     #[arg(long, value_name = "CID", value_parser = parse_file)]
     pub(crate) if_match: Option<FileId>,
@@ -34,7 +39,13 @@ pub(crate) struct RmArgs {
 
 /// Removes an object, or unpins a file that was uploaded without a name.
 pub(crate) async fn rm(context: &Context, args: RmArgs) -> Result<(), Failure> {
-    let RmArgs { source, recursive, dry_run, yes, purge, if_match } = args;
+    let RmArgs { source, recursive, dry_run, yes, purge, removed, if_match } = args;
+    if recursive && removed {
+        let remote = Remote::parse(&source)?;
+        let what = format!("This permanently deletes every removed version under {source}.");
+        consent::explicit(yes || dry_run, &what, "add --yes").await?;
+        return tree::removed(context, remote, Removed::Purge, dry_run).await;
+    }
     if recursive {
         let remote = Remote::parse(&source)?;
         let what = format!("This permanently deletes every object under {source}.");
@@ -45,12 +56,13 @@ pub(crate) async fn rm(context: &Context, args: RmArgs) -> Result<(), Failure> {
         (&source, source_or_prefix(&source)?, if_match.map_or(Condition::None, Condition::Match));
     let store = context.connect().await?;
     match source {
+        Source::Object(bucket, name) if removed => store.purge_versions(&bucket, &name).await?,
         Source::Object(bucket, name) => store
             .remove(bucket, name, condition, purge)
             .await
             .map_err(|error| suggest_recursive(error, text))?,
-        Source::File(_) if if_match.is_some() => {
-            return Err(Failure::usage("--if-match applies only to BUCKET/NAME, not to a CID"));
+        Source::File(_) if if_match.is_some() || removed => {
+            return Err(Failure::usage("--if-match and --removed apply only to BUCKET/NAME, not to a CID"));
         }
         Source::File(file) => store.unpin(file, purge).await?,
     }
@@ -60,16 +72,36 @@ pub(crate) async fn rm(context: &Context, args: RmArgs) -> Result<(), Failure> {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct UndeleteArgs {
-    /// Object to restore, as BUCKET/NAME, or the CID of a file that was uploaded without a name.
-    #[arg(value_parser = parse_source)]
-    pub(crate) source: Source,
+    /// Object to restore, as BUCKET/NAME, or the CID of a file that was uploaded without a name. With -r,
+    /// BUCKET/PREFIX/.
+    source: String,
+    /// Restore every removed object under the prefix. A name that is in use keeps its object.
+    #[arg(long, short, conflicts_with = "former")]
+    recursive: bool,
+    /// With -r, consider only these versions, as a removal or `wmall ls --removed` prints them. LAST is optional.
+    #[arg(long, value_parser = parse_versions, value_name = "FIRST-LAST", requires = "recursive")]
+    versions: Option<RangeInclusive<u64>>,
+    /// With -r, list what would be restored, and change nothing.
+    #[arg(long, requires = "recursive")]
+    dry_run: bool,
     /// Version of the object to restore, as shown by `wmall ls --removed`. [default: the newest]
     #[arg(long, value_name = "VERSION")]
     pub(crate) former: Option<u64>,
 }
 
+fn parse_versions(text: &str) -> Result<RangeInclusive<u64>, std::num::ParseIntError> {
+    let (first, last) = text.split_once('-').unwrap_or((text, text));
+    Ok(first.parse()?..=if last.is_empty() { u64::MAX } else { last.parse()? })
+}
+
 /// Restores a removed object, or pins a removed unnamed file again.
-pub(crate) async fn undelete(context: &Context, source: Source, version: Option<u64>) -> Result<(), Failure> {
+pub(crate) async fn undelete(context: &Context, args: UndeleteArgs) -> Result<(), Failure> {
+    let UndeleteArgs { source, recursive, versions, dry_run, former: version } = args;
+    if recursive {
+        let action = Removed::Restore(versions.unwrap_or(ALL_VERSIONS));
+        return tree::removed(context, Remote::parse(&source)?, action, dry_run).await;
+    }
+    let source = source_or_prefix(&source)?;
     let store = context.connect().await?;
     match source {
         Source::Object(bucket, name) => store.restore(bucket, name, version).await?,

@@ -6,9 +6,11 @@ use clap::Subcommand;
 use schemars::JsonSchema;
 use serde::Serialize;
 use wmall_chain_api::Hex;
-use wmall_client::{Client, ClientConfig, KeyringChange, ReaderId, ReaderKey};
+use wmall_client::{Client, ClientConfig, KeyringChange, ReaderId, ReaderKey, SealKeys};
 use wmall_proto::BucketName;
+use wmall_proto::ids::to_hex;
 
+use super::tree::reencrypt::{ReencryptArgs, reencrypt};
 use crate::cmd::context::Context;
 use crate::exit::Failure;
 
@@ -29,7 +31,7 @@ pub(crate) enum SealCommand {
     Add(ReaderArgs),
     /// As the owner, remove readers, and rotate the key.
     ///
-    /// A removed reader may have kept the earlier keys. Remove its scope on the bucket too.
+    /// A removed reader may have kept the earlier keys. Remove its scope on the bucket too, and run `seal reencrypt`.
     Rm(ReaderArgs),
     /// As the owner, seal new objects with a new key. Existing objects keep theirs.
     Rotate {
@@ -41,11 +43,21 @@ pub(crate) enum SealCommand {
         /// Name of the bucket.
         bucket: BucketName,
     },
-    /// Put this client's copy of a keyring back, after the metadata was restored or rebuilt.
+    /// Put this client's copy of a keyring back, after the metadata was restored or rebuilt. No key is lost.
     Restore {
         /// Name of the bucket.
         bucket: BucketName,
+        /// Use this copy, such as another reader's, instead of the client's own.
+        #[arg(long, value_name = "FILE")]
+        from: Option<PathBuf>,
     },
+    /// Trust a bucket that was removed and created again. Keeps the earlier keyring under another name.
+    Accept {
+        /// Name of the bucket.
+        bucket: BucketName,
+    },
+    /// Move a bucket's objects to its current key, and count them by key.
+    Reencrypt(ReencryptArgs),
 }
 
 #[derive(Debug, clap::Args)]
@@ -70,6 +82,10 @@ pub(crate) struct Reader {
 pub(crate) struct Sealing {
     sealed: bool,
     version: u64,
+    /// Id of the bucket's first key, which every later keyring holds; null unless this client is a reader.
+    lineage: Option<String>,
+    /// Which objects are bound to their names: `none`, `new` or `all`; null unless this client is a reader.
+    binding: Option<&'static str>,
     /// The key that signed the keyring.
     owner_key: Option<Hex>,
     /// The owner comes first.
@@ -100,15 +116,35 @@ pub(super) async fn init(context: &Context, store: &Client, bucket: &BucketName)
 
 async fn show(context: &Context, store: &Client, bucket: &BucketName) -> Result<(), Failure> {
     let keyring = store.keyring(bucket).await?;
+    let key = ReaderKey::load(&own_identity(context)?).ok().flatten();
+    let secrets = keyring.as_ref().and_then(|keyring| keyring.open::<Vec<[u8; 32]>>(&key?));
+    let keys = secrets.clone().map(SealKeys::new);
     let shown = Sealing {
         sealed: keyring.is_some(),
+        binding: keys.as_ref().map(|keys| {
+            if keys.is_strict() {
+                "all"
+            } else if keys.binds() {
+                "new"
+            } else {
+                "none"
+            }
+        }),
+        lineage: secrets
+            .and_then(|secrets| SealKeys::new(secrets.into_iter().take(1)).ids().pop())
+            .map(|id| to_hex(&id)),
         version: keyring.as_ref().map_or(0, |keyring| keyring.version),
         owner_key: keyring.as_ref().map(|keyring| Hex(keyring.signer)),
         readers: keyring.iter().flat_map(|keyring| &keyring.readers).map(ToString::to_string).collect(),
     };
-    context.format.print(&shown, |Sealing { version, owner_key, readers, .. }| match owner_key {
+    context.format.print(&shown, |Sealing { version, lineage, binding, owner_key, readers, .. }| match owner_key {
         Some(owner) => {
-            format!("version    {version}\nowner key  {owner}\nreaders    {}", readers.join("\n           "))
+            let binding = binding.unwrap_or("known only to readers");
+            let lineage = lineage.as_deref().unwrap_or("known only to readers");
+            format!(
+                "version    {version}\nlineage    {lineage}\nbinding    {binding}\nowner key  {owner}\nreaders    {}",
+                readers.join("\n           ")
+            )
         }
         None => format!("bucket {bucket} is not sealed"),
     })
@@ -128,25 +164,48 @@ pub(crate) async fn run(context: &Context, command: SealCommand) -> Result<(), F
         }
         SealCommand::Init { bucket } => return init(context, &context.connect().await?, &bucket).await,
         SealCommand::Show { bucket } => return show(context, &context.connect().await?, &bucket).await,
-        SealCommand::Restore { bucket } => (bucket, None, "restored the keyring of"),
-        SealCommand::Add(args) => {
-            (args.bucket, Some(KeyringChange::Add(args.readers)), "added the readers to")
+        SealCommand::Reencrypt(args) => return reencrypt(context, args).await,
+        SealCommand::Restore { bucket, from } => return restore(context, &bucket, from).await,
+        SealCommand::Accept { bucket } => return accept(context, &bucket).await,
+        SealCommand::Add(args) => (args.bucket, KeyringChange::Add(args.readers), "added the readers to"),
+        SealCommand::Rm(args) => {
+            (args.bucket, KeyringChange::Rotate(args.readers), "removed the readers, and rotated the key of")
         }
-        SealCommand::Rm(args) => (
-            args.bucket,
-            Some(KeyringChange::Rotate(args.readers)),
-            "removed the readers, and rotated the key of",
-        ),
-        SealCommand::Rotate { bucket } => {
-            (bucket, Some(KeyringChange::Rotate(Vec::new())), "rotated the key of")
-        }
+        SealCommand::Rotate { bucket } => (bucket, KeyringChange::Rotate(Vec::new()), "rotated the key of"),
     };
     let store = context.connect().await?;
-    match change {
-        Some(change) => store.change_keyring(&bucket, change).await?,
-        None => store.restore_keyring(&bucket).await?,
-    }
+    store.change_keyring(&bucket, change.clone()).await?;
     store.close().await;
     context.confirm(format!("{done} bucket {bucket}"));
+    if matches!(change, KeyringChange::Rotate(_)) {
+        context.confirm(format!(
+            "existing objects and removed versions keep their key until `wmall seal reencrypt {bucket}`"
+        ));
+    }
+    Ok(())
+}
+
+async fn restore(context: &Context, bucket: &BucketName, from: Option<PathBuf>) -> Result<(), Failure> {
+    let store = context.connect().await?;
+    match from {
+        Some(file) => store.restore_keyring_from(bucket, &file).await?,
+        None => store.restore_keyring(bucket).await?,
+    }
+    store.close().await;
+    context.confirm(format!(
+        "bucket {bucket} has all keys of the copy; check its readers with `wmall seal show {bucket}`"
+    ));
+    Ok(())
+}
+
+async fn accept(context: &Context, bucket: &BucketName) -> Result<(), Failure> {
+    let store = context.connect().await?;
+    show(context, &store, bucket).await?;
+    if let Some(kept) = store.set_keyring_aside(bucket)? {
+        context.confirm(format!("the earlier keyring is kept as {}", kept.display()));
+    }
+    // A reader saves the keyring that was just shown. Another client has nothing to save.
+    let _ = store.seal_keys(bucket).await;
+    store.close().await;
     Ok(())
 }

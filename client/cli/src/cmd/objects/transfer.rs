@@ -301,6 +301,7 @@ pub(crate) async fn get(context: &Context, args: GetArgs) -> Result<(), Failure>
 /// Opens the part file for `out`, and its directory. Returns `None` if the download cannot be made resumable.
 fn open_part(out: &Path, size: u64) -> std::io::Result<Option<(PartFile, std::fs::File)>> {
     let path = wmall_runtime::out_file::regular_path(out)?;
+    path.as_deref().map(wmall_runtime::key_material::protect).transpose()?;
     let Some((directory, name)) = path.as_ref().and_then(|path| path.parent().zip(path.file_name())) else {
         return Ok(None);
     };

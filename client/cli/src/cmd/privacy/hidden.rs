@@ -136,18 +136,24 @@ async fn pay(
             None
         };
         let public = |kind| if payment == kind { units } else { 0 };
-        if first.content
-            != wmall_chain_runtime::shielded::reference_content(
-                asset,
-                payee,
-                (public(Payment::Shield), public(Payment::Unshield)),
-            )
+        let is_same_amount =
+            if payee.is_some() { chain.paid_hidden(&key, &first, units).await } else { Some(true) };
+        if is_same_amount == Some(false)
+            || first.content
+                != wmall_chain_runtime::shielded::reference_content(
+                    asset,
+                    payee,
+                    (public(Payment::Shield), public(Payment::Unshield)),
+                )
         {
             return Err(Failure::check(
                 "reference_used",
                 "the reference was used for a different payment; nothing was sent",
             )
             .hint("choose another reference"));
+        }
+        if is_same_amount.is_none() {
+            eprintln!("warning: the first payment's hidden amount cannot be compared with this one");
         }
         return repeated(context, chain, &first).await;
     }
@@ -192,7 +198,7 @@ async fn audit(
     key: &KeyFile,
     approve: bool,
 ) -> Result<(), Failure> {
-    let mut draft = read_draft(chain, file)?;
+    let draft = read_draft(chain, file)?;
     let (sender, own) = (draft.unsigned.sender, key.account());
     let Some(Act::Move(action)) = Act::of(&draft.unsigned.body) else {
         return Err(Failure::usage(format!("{} is not a hidden payment", file.display())));
@@ -219,10 +225,8 @@ async fn audit(
         )
         .hint("do not sign it")
     })?;
-    if approve {
-        key.add_to(&mut draft);
-        replace(file, &encode(&draft))?;
-    }
+    let signed =
+        approve.then(|| wmall_client::CheckedDraft::new(draft, chain.genesis())?.sign(key)).transpose()?;
     let (asset, labels) = (action.asset, Labels::of(chain, [action.asset]).await);
     let shown =
         Audit { sender, asset, shield: action.shield, unshield: action.unshield, notes, signed: approve };
@@ -236,7 +240,8 @@ async fn audit(
         let next =
             if approve { "signed; send it with `wmall chain submit`" } else { "add --sign to approve it" };
         format!("sender     {}\n{}{next}", sender.address(), String::from_iter(public.chain(notes)))
-    })
+    })?;
+    signed.map_or(Ok(()), |signed| replace(file, &encode(&signed)))
 }
 
 pub(crate) async fn run(

@@ -8,9 +8,9 @@ use serde::Serialize;
 use wmall_chain_api::{Hex, KeyFile};
 use wmall_chain_runtime::private::{Act, READERS};
 use wmall_client::{
-    ChainClient, Client, Disclosure, MAX_PRIVATE_BYTES, PrivateError, PrivateRecords, ReaderKey,
+    ChainClient, Client, Disclosure, MAX_PRIVATE_BYTES, PrivateError, PrivateRecords, ReaderKey, Regrant,
 };
-use wmall_proto::BucketName;
+use wmall_proto::{BucketName, FileId};
 
 use crate::cmd::chain::account::{Recipient, SignArgs, load};
 use crate::cmd::chain::export::load_genesis;
@@ -47,8 +47,11 @@ pub(crate) enum PrivateCommand {
         /// Bucket for the encrypted files. Every member needs the `write` scope on it.
         #[arg(long)]
         bucket: BucketName,
+        /// Make new files immutable in an existing collection too. No member may run release 0.2.0.
+        #[arg(long)]
+        immutable: bool,
     },
-    /// As the owner, add a member, and encrypt all records again. It is safe to repeat.
+    /// As the owner, add a member, and give it the keys of all records. It is safe to repeat.
     Grant {
         #[command(flatten)]
         of: CollectionArgs,
@@ -57,6 +60,9 @@ pub(crate) enum PrivateCommand {
         /// Remove the member instead. It keeps what it has already downloaded.
         #[arg(long)]
         revoke: bool,
+        /// Encrypt every file directly to the members, now and later, for members that run release 0.2.0.
+        #[arg(long, conflicts_with = "revoke")]
+        rewrite: bool,
     },
     /// Encrypt and store a file of up to 64 MiB, commit to it on the chain, and print its id.
     Put {
@@ -99,6 +105,16 @@ pub(crate) enum PrivateCommand {
     },
     /// As the owner or the author, delete a record's file for good. Its commitment stays.
     Purge(RecordArgs),
+    /// As the owner, find records by their commitments after the store's metadata was restored or rebuilt.
+    ///
+    /// Also repeats the purges and the changes of members that the restore undid.
+    Recover {
+        #[command(flatten)]
+        of: CollectionArgs,
+        /// List of files to search, as `wmall meta rebuild` writes it. Reading them needs a scope on all buckets.
+        #[arg(long, value_name = "FILE")]
+        files: Option<PathBuf>,
+    },
 }
 
 /// A new record.
@@ -160,7 +176,7 @@ impl Session {
         step(&self.chain, &self.key, act(self.collection.clone()).body()).await
     }
 
-    async fn create(&self, context: &Context, bucket: BucketName) -> Result<(), Failure> {
+    async fn create(&self, context: &Context, bucket: BucketName, immutable: bool) -> Result<(), Failure> {
         if self.store.bucket(bucket.clone()).await?.rules.retention_ms > 0 {
             return Err(Failure::usage(format!(
                 "bucket {bucket} has a retention, so its records could not be purged"
@@ -169,27 +185,51 @@ impl Session {
         }
         ensure_registered(context, &self.chain, &self.key).await?;
         self.step(|collection| Act::Create { collection, bucket: bucket.to_string() }).await?;
+        // The members of an existing collection may run release 0.2.0.
+        if (immutable || self.chain.collection(&self.collection).await?.members.len() == 1)
+            && self.store.supports_attributes().await?
+        {
+            self.records().await?.make_immutable().await?;
+        }
         context.confirm(format!("collection {} is ready", self.collection));
         Ok(())
     }
 
-    async fn grant(&self, context: &Context, account: Recipient, is_member: bool) -> Result<(), Failure> {
+    async fn grant(&self, context: &Context, account: Recipient, why: Regrant) -> Result<(), Failure> {
+        let is_member = why != Regrant::Removed;
         let (account, mut failed) = (account.checked(&self.chain).await?, 0);
         self.step(|collection| Act::SetMember { collection, account, is_member }).await?;
         if self.chain.collection(&self.collection).await?.members.contains(&account) != is_member {
             return Err(Failure::check("stale", "the validators do not show the change of members yet")
-                .hint("run it again; no record was encrypted again"));
+                .hint("run it again; no record was changed"));
         }
         let report = |id, error| {
             eprintln!("record {}: {error}", Hex(id));
             failed += 1;
         };
-        let count = self.records().await?.reencrypt(report).await?;
-        context.confirm(format!("changed the members, and encrypted {count} records again"));
-        if failed > 0 {
-            return Err(Failure::check("corrupt", format!("{failed} records were not encrypted again"))
-                .hint("correct the causes above, and run it again"));
+        let count = self.records().await?.regrant(why, report).await?;
+        context.confirm(format!("changed the members, and passed on the keys of {count} records"));
+        if why == Regrant::Added {
+            context.confirm("note: a member that runs release 0.2.0 needs --rewrite");
         }
+        if failed > 0 {
+            return Err(Failure::check(
+                "corrupt",
+                format!("{failed} records may still have their earlier readers"),
+            )
+            .hint("correct the causes above, and run it again"));
+        }
+        Ok(())
+    }
+
+    async fn recover(&self, context: &Context, candidates: &[FileId]) -> Result<(), Failure> {
+        let missing = self.records().await?.recover(candidates).await?;
+        missing.iter().for_each(|id| eprintln!("record {} was not found", Hex(*id)));
+        if !missing.is_empty() {
+            return Err(Failure::check("not_found", format!("records that cannot be read: {}", missing.len()))
+                .hint("start all data nodes, use the owner's key, and pass the list of `wmall meta rebuild` as --files"));
+        }
+        context.confirm("every record can be read by the current members");
         Ok(())
     }
 
@@ -209,6 +249,14 @@ impl Session {
         })?;
         context.format.print(&Stored { id: Hex(id) }, |stored| stored.id.to_string())
     }
+}
+
+/// Reads the CID at the start of each line.
+fn listed_files(list: &Path) -> Result<Vec<FileId>, Failure> {
+    let text = wmall_runtime::text::read_trimmed(list)
+        .map_err(|e| Failure::local(format!("cannot read {}", list.display()), &e))?;
+    let parse = |cid: &str| cid.parse().map_err(|why| Failure::usage(format!("{}: {why}", list.display())));
+    text.lines().filter_map(|line| line.split_whitespace().next()).map(parse).collect()
 }
 
 async fn list(context: &Context, chain: &ChainClient, name: &str) -> Result<(), Failure> {
@@ -264,11 +312,16 @@ pub(crate) async fn run(context: &Context, command: PrivateCommand) -> Result<()
         PrivateCommand::Register(args) => {
             execute(context, &context.chain()?, registration(&load(&args.sign.key)?), &args).await
         }
-        PrivateCommand::Create { of, bucket } => {
-            Session::open(context, of).await?.create(context, bucket).await
+        PrivateCommand::Create { of, bucket, immutable } => {
+            Session::open(context, of).await?.create(context, bucket, immutable).await
         }
-        PrivateCommand::Grant { of, account, revoke } => {
-            Session::open(context, of).await?.grant(context, account, !revoke).await
+        PrivateCommand::Grant { of, account, revoke, rewrite } => {
+            let why = match (revoke, rewrite) {
+                (true, _) => Regrant::Removed,
+                (_, true) => Regrant::Rewrite,
+                _ => Regrant::Added,
+            };
+            Session::open(context, of).await?.grant(context, account, why).await
         }
         PrivateCommand::Put { of, file } => {
             let content = read_at_most(&file, MAX_PRIVATE_BYTES)?;
@@ -297,6 +350,10 @@ pub(crate) async fn run(context: &Context, command: PrivateCommand) -> Result<()
                 "purged the record; the data nodes erase its encrypted chunks within their grace periods",
             );
             Ok(())
+        }
+        PrivateCommand::Recover { of, files } => {
+            let candidates = files.as_deref().map(listed_files).transpose()?.unwrap_or_default();
+            Session::open(context, of).await?.recover(context, &candidates).await
         }
         PrivateCommand::Ls { collection } => list(context, &context.chain()?, &collection).await,
         PrivateCommand::Verify { file, genesis, out } => {

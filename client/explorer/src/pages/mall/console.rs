@@ -28,7 +28,14 @@ pub(super) async fn overview(visit: &Visit<'_>, merchant: AccountId, query: &Par
             page.section("", [Block::text("The merchant has not opened a shop."), own(&["open_shop"])])
         );
     };
-    let state = if is_open { badge("open", "stable") } else { badge("closed", "warning") };
+    let parameters = visit.site.chain.module_parameters().await?;
+    let state = match is_open {
+        true if parameters.iter().any(|one| one.name == "mall.stake" && stake < one.value) => {
+            badge("stake too low", "warning")
+        }
+        true => badge("open", "stable"),
+        false => badge("closed", "warning"),
+    };
     let facts = vec![
         ("storefront", frame::shop(visit, &merchant)),
         ("referral_commission", Cell::text(crate::words::percent(terms.referral_bps.into()))),

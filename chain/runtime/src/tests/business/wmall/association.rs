@@ -240,3 +240,22 @@ fn a_rejoin_does_not_keep_a_seat() {
     [2000, 1].into_iter().for_each(|ms| chain.pass(ms));
     assert_eq!(chain.seats(), [20, 21, 22, 40]);
 }
+
+#[test]
+fn a_quorum_leaves_out_suspended_members_from_protocol_4() {
+    let needed = |upgrades: bool| {
+        let mut chain = Chain::listed(&MEMBERS);
+        if upgrades {
+            let upgrade = chain.upgrade(4, &chain.seats());
+            chain.ok(COUNCIL, upgrade.body());
+            [1, 1].into_iter().for_each(|ms| chain.pass(ms));
+        }
+        [TEA, NOODLE].into_iter().for_each(|who| chain.ok(who, lock(10_000)));
+        let status = crate::members::Status::Suspended;
+        chain.ok(COUNCIL, crate::members::Act::SetStatus { account: account(NOODLE), status }.body());
+        chain.ok(COUNCIL, Gov::HandOver.body());
+        chain.ok(TEA, propose(Electorate::Weight, vec![]));
+        chain.proposal(1).needed
+    };
+    assert_eq!(needed(false), 2 * needed(true));
+}

@@ -12,14 +12,14 @@ use wmall_chain_runtime::{channels, decode_act, members, reserve};
 use wmall_client::ChainClient;
 use wmall_ledger::Runtime;
 use wmall_ledger::json::{Decimal, DecimalPairs};
-use wmall_ledger::{AccountId, AssetId, Transaction, Unsigned, decode, show_key};
+use wmall_ledger::{AccountId, AssetId, Parameters, Transaction, Unsigned, decode, show_key};
 
 use super::parameters::parameter_rows;
 use crate::cmd::chain::amount::{Labels, show_amount};
 use crate::cmd::chain::receipt::summary;
 use crate::cmd::context::Context;
 use crate::exit::Failure;
-use crate::output::{table, time};
+use crate::output::{printable, table, time};
 
 /// A council decision and its signatures.
 #[derive(Serialize, JsonSchema)]
@@ -139,6 +139,9 @@ pub(super) async fn show(
     chain: &ChainClient,
     decision: &Transaction,
 ) -> Result<(), Failure> {
+    if decision.unsigned.sender != wmall_ledger::council() || decision.unsigned.fee_payer.is_some() {
+        return Err(wmall_client::InvalidDraft::NoDecision.into());
+    }
     let (examined, needs_proposal) = tokio::join!(examine(chain, decision), is_handed_over(chain));
     let (shown, change) = examined?;
     context.format.print(&shown, |shown| match needs_proposal {
@@ -175,7 +178,12 @@ pub(crate) async fn examine(
         }
         Some(Act::Parameters(parameters)) => same_seats(ShownAct::Parameters((&parameters).into())),
         Some(Act::Upgrade { protocol, .. }) => same_seats(ShownAct::Upgrade(protocol)),
-        Some(Act::ModuleParameters(changes)) => same_seats(ShownAct::ModuleParameters(changes)),
+        Some(Act::ModuleParameters(changes)) => {
+            let next = current.as_ref().ok().and_then(|current| Parameters::from(current).with_all(&changes));
+            same_seats(
+                next.map_or(ShownAct::ModuleParameters(changes), |next| ShownAct::Parameters((&next).into())),
+            )
+        }
         Some(Act::Permit { account, permitted }) => same_seats(ShownAct::Permit { account, permitted }),
         Some(Act::SpendFees { asset, to, units }) => same_seats(ShownAct::SpendFees { asset, to, units }),
     };
@@ -227,6 +235,13 @@ impl Decision {
     }
 
     fn describe(&self, change: &str) -> String {
+        // A summary may leave fields out.
+        let change = match &self.act {
+            ShownAct::Module { name, action, .. } => {
+                format!("{change}\nin full: {name} {}", printable(&action.to_string()))
+            }
+            _ => change.into(),
+        };
         let (signed, needed) = (self.signed_by.len(), self.needed);
         let (expiry, next) = if self.valid_until_ms < wmall_runtime::clock::now_ms() {
             ("expired", "draft it again")

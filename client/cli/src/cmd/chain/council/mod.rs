@@ -11,7 +11,7 @@ use clap::Subcommand;
 use wmall_chain_api::{Hex, KeyFile};
 use wmall_chain_runtime::Code;
 use wmall_chain_runtime::council::{Act, Ready};
-use wmall_client::{ChainClient, harm_of_membership};
+use wmall_client::{ChainClient, CheckedDraft, harm_of_membership};
 use wmall_ledger::{Body, MAX_LANES, Transaction, decode, encode, show_key};
 use wmall_rbft::{Epoch, PublicKey, ValidatorSet};
 
@@ -181,19 +181,12 @@ pub(crate) async fn run(
         }
         CouncilCommand::Show { file } => show(context, chain, &read_decision(&file)?).await,
         CouncilCommand::Sign { sign, force, file } => {
-            let (mut decision, key) = (read_decision(&file)?, load(&sign.key)?);
-            if decision.unsigned.chain != chain.genesis().id().0.0 {
-                return Err(Failure::usage(format!("{} is a decision for another chain", file.display()))
-                    .hint("choose that chain's configuration with --config"));
-            }
+            let checked = CheckedDraft::decision(read_decision(&file)?, chain.genesis())?;
+            let key = load(&sign.key)?;
             check_member(chain, &key, force).await?;
-            if decision.signatures.len() >= usize::from(decision.unsigned.signatures) {
-                return Err(Failure::usage("the decision already has all the signatures it needs")
-                    .hint("send it with `chain submit`"));
-            }
-            key.add_to(&mut decision);
-            replace(&file, &encode(&decision))?;
-            show(context, chain, &decision).await
+            let signed = checked.sign(&key)?;
+            show(context, chain, &signed).await?;
+            replace(&file, &encode(&signed))
         }
     }
 }

@@ -11,8 +11,8 @@ use wmall_ledger::{ModuleParameter, NEWEST_PROTOCOL, Runtime};
 use crate::exit::Failure;
 use crate::output::table;
 
-/// Sets one parameter, by its name in `chain.toml`.
-fn change(mut parameters: ParametersView, text: &String) -> Result<ParametersView, Failure> {
+/// Sets one parameter, by its name in `chain.toml`. Returns the name and the value.
+fn change(parameters: &mut ParametersView, text: &String) -> Result<(String, u64), Failure> {
     let malformed = || {
         Failure::usage(format!(
             "{text:?} is not NAME=NUMBER with a known parameter name; run the command without --set to \
@@ -25,20 +25,12 @@ fn change(mut parameters: ParametersView, text: &String) -> Result<ParametersVie
         "max_batch_bytes" => wmall_runtime::human::parse_bytes(number).map_err(Failure::usage)?,
         _ => number.parse().map_err(|_| malformed())?,
     };
-    let small = u32::try_from(number).map_err(|_| malformed());
-    let fees = &mut parameters.fees;
-    match name {
-        "checkpoint_interval" => return Err(Failure::usage("checkpoint_interval is fixed by the genesis")),
-        "archive_bound" => parameters.archive_bound = number,
-        "max_batches" => parameters.max_batches = small?,
-        "max_batch_bytes" => parameters.max_batch_bytes = small?,
-        "fees.asset" => fees.asset = small?,
-        "fees.base" => fees.base = number,
-        "fees.per_byte" => fees.per_byte = number,
-        "fees.per_leaf" => fees.per_leaf = number,
-        _ => return Err(malformed()),
+    if name == "checkpoint_interval" {
+        return Err(Failure::usage("checkpoint_interval is fixed by the genesis"));
     }
-    Ok(parameters)
+    *parameters =
+        (&wmall_ledger::Parameters::from(&*parameters).with(name, number).ok_or_else(malformed)?).into();
+    Ok((name.into(), number))
 }
 
 pub(super) fn parameter_rows(parameters: &ParametersView) -> Vec<Vec<String>> {
@@ -73,6 +65,7 @@ impl AllParameters {
             chain: chain.parameters().await?,
             modules: chain.module_parameters().await.unwrap_or_default(),
         };
+        let mut of_chain = Vec::new();
         let mut of_modules = Vec::new();
         for text in changes {
             let (name, number) = text.split_once('=').unwrap_or_default();
@@ -82,7 +75,7 @@ impl AllParameters {
                 .find(|known| known.name == name.trim())
                 .zip(number.trim().parse().ok())
             else {
-                all.chain = change(all.chain, text)?;
+                of_chain.push(change(&mut all.chain, text)?);
                 continue;
             };
             ModuleParameter::check(Modules.parameters(), NEWEST_PROTOCOL, &known.name, value)
@@ -90,7 +83,11 @@ impl AllParameters {
             known.next = Some(value);
             of_modules.push((known.name.clone(), value));
         }
+        let status = wmall_chain_api::ChainApiClient::status(&chain.any().await?).await;
+        let takes_names =
+            status.ok().and_then(|status| status.protocol).is_some_and(|protocol| protocol.current >= 4);
         let act = match of_modules.len() {
+            0 if takes_names => Act::ModuleParameters(of_chain),
             0 => Act::Parameters((&all.chain).into()),
             count if count == changes.len() => Act::ModuleParameters(of_modules),
             _ => {

@@ -36,7 +36,7 @@ impl Stamp {
     }
 
     /// Returns the time since the last change, or zero if that is in the future.
-    fn age(&self) -> Duration {
+    pub(super) fn age(&self) -> Duration {
         self.changed.elapsed().unwrap_or_default()
     }
 

@@ -14,37 +14,39 @@ use rustix::io::Errno;
 use wmall_client::{Progress, Source};
 use wmall_proto::ErrorCode;
 use wmall_proto::file::ObjectRecord;
+use wmall_runtime::key_material::protect;
 
 use super::compare::{Comparison, Pair, Parents};
 use super::content;
 use super::job::{Job, SMALL_BYTES, Workers};
+use super::removals::Removals;
 use super::report::Outcome;
 use super::walk::Local;
 use crate::cmd::files::create_directory;
 use crate::cmd::objects::part_file::{PartFile, is_part_name};
 use crate::exit::Failure;
 
-/// Downloads the new and changed objects. With `delete`, then removes the files that have no object.
-pub(super) async fn pass(job: &Arc<Job>, workers: &mut Workers, delete: bool) -> Result<(), Failure> {
-    if delete && !job.dry_run {
-        remove_obstacles(job, workers).await?;
-    }
+/// Downloads the new and changed objects. Then removes the planned files.
+pub(super) async fn pass(job: &Arc<Job>, workers: &mut Workers, removals: &Removals) -> Result<(), Failure> {
+    let moved = if removals.is_empty() || job.dry_run {
+        Vec::new()
+    } else {
+        move_obstacles(job, workers, removals).await?
+    };
     let (mut comparison, mut files) = (Comparison::new(job), Parents::default());
-    let (mut has_files, mut has_extra) = (false, false);
     if comparison.objects.has_next().await? && !job.dry_run {
         create_directory(&job.directory)?;
     }
     while let Some(Pair { name, local, remote }) = comparison.next().await? {
         let Some(object) = remote else {
-            has_extra |= matches!(local, Some(Local::File(_)));
             continue;
         };
         if object.size == 0 && (name.is_empty() || name.ends_with('/')) {
+            let name = if name.is_empty() { "./".into() } else { name };
             workers.report.record(name, Ok(Outcome::Skipped("it only marks a directory")));
             continue;
         }
         let checked = check_name(&name, &files).inspect(|()| files.add(&name));
-        has_files |= checked.is_ok();
         let size = Some(object.size);
         let work = |name, meter| {
             let job = job.clone();
@@ -62,11 +64,14 @@ pub(super) async fn pass(job: &Arc<Job>, workers: &mut Workers, delete: bool) ->
         let synced = job.blocking(move || Ok(rustix::fs::syncfs(File::open(directory)?)?)).await;
         synced.map_err(|error| Failure::local(format!("cannot sync {}", job.directory.display()), &error))?;
     }
-    if !(delete && has_extra) {
+    if removals.is_empty() {
         return Ok(());
     }
-    workers.report.allow_removals(has_files)?;
-    remove_extra(job, workers).await
+    workers.report.allow_removals()?;
+    for name in moved {
+        remove_file(job, workers, name).await;
+    }
+    remove_extra(job, workers, removals).await
 }
 
 /// Rejects a name that is not a plain relative path, or that needs one of the earlier `files` as a directory.
@@ -83,36 +88,50 @@ fn check_name(name: &str, files: &Parents) -> Result<(), Failure> {
     Err(Failure::check(code, reason).hint("download it alone, with `wmall get BUCKET/NAME -O FILE`"))
 }
 
-/// Removes the files without an object that are in the way: one where an object needs a directory, and those in a
-/// directory where an object needs a file.
-async fn remove_obstacles(job: &Arc<Job>, workers: &Workers) -> Result<(), Failure> {
-    let (mut comparison, mut extra, mut objects) =
-        (Comparison::new(job), Parents::default(), Parents::default());
+/// Renames the planned files that are in the way: one where an object needs a directory, and those in a directory where
+/// an object needs a file. Returns their new names.
+async fn move_obstacles(
+    job: &Arc<Job>,
+    workers: &Workers,
+    removals: &Removals,
+) -> Result<Vec<String>, Failure> {
+    let mut comparison = Comparison::new(job);
+    let mut extra = Parents::default();
+    let mut objects = Parents::default();
+    let mut moved = Vec::new();
     while let Some(Pair { name, local, remote }) = comparison.next().await? {
+        // The obstacle, and the length of the path that both sides need.
         let obstacle = match (local, remote) {
-            (Some(Local::File(_)), None) if objects.above(&name).is_some() => Some(name),
-            (Some(Local::File(_)), None) => {
+            (Some(Local::File(_)), None) if removals.includes(&name) => {
                 extra.add(&name);
-                None
+                objects.above(&name).map(|object| (object.len(), name))
             }
             (_, Some(_)) if check_name(&name, &objects).is_ok() => {
                 objects.add(&name);
-                extra.take_above(&name)
+                extra.take_above(&name).map(|file| (file.len(), file))
             }
             _ => None,
         };
-        if let Some(name) = obstacle {
-            remove_file(job, workers, name).await;
+        let Some((length, name)) = obstacle else { continue };
+        let aside = format!("{}.wmall-old{}", &name[..length], &name[length..]);
+        let root = job.directory.clone();
+        let from = name.clone();
+        match job.blocking(move || rename(&root, &from, &aside).map(|()| aside)).await {
+            Ok(aside) => moved.push(aside),
+            Err(error) => {
+                workers.report.record(name, Err(Failure::local("cannot move it out of the way", &error)))
+            }
         }
     }
-    Ok(())
+    Ok(moved)
 }
 
-async fn remove_extra(job: &Arc<Job>, workers: &Workers) -> Result<(), Failure> {
+async fn remove_extra(job: &Arc<Job>, workers: &Workers, removals: &Removals) -> Result<(), Failure> {
     let mut comparison = Comparison::new(job);
-    workers.report.allow_removals(comparison.objects.has_next().await?)?;
     while let Some(pair) = comparison.next().await? {
-        if let Pair { name, local: Some(Local::File(_)), remote: None } = pair {
+        if let Pair { name, local: Some(Local::File(_)), remote: None } = pair
+            && removals.includes(&name)
+        {
             remove_file(job, workers, name).await;
         }
     }
@@ -121,23 +140,42 @@ async fn remove_extra(job: &Arc<Job>, workers: &Workers) -> Result<(), Failure> 
 
 async fn remove_file(job: &Job, workers: &Workers, name: String) {
     let (root, path, dry_run) = (job.directory.clone(), name.clone(), job.dry_run);
-    let removed = job.blocking(move || if dry_run { Ok(()) } else { remove(&root, &path) }).await;
+    let removed = job
+        .blocking(move || {
+            protect(&root.join(&path))?;
+            if dry_run { Ok(()) } else { remove(&root, &path) }
+        })
+        .await;
     let failed = |error| Failure::local("cannot remove it", &error);
     workers.report.record(name, removed.map(|()| Outcome::Removed).map_err(failed));
 }
 
-/// Removes a file, and the directories that this leaves empty.
-fn remove(root: &Path, mut path: &str) -> io::Result<()> {
-    let unlink = |path, flags| {
-        let (directory, name) = open_parent(root, path, false)?;
-        io::Result::Ok(rustix::fs::unlinkat(directory, name, flags)?)
-    };
-    unlink(path, AtFlags::empty())?;
+fn unlink(root: &Path, path: &str, flags: AtFlags) -> io::Result<()> {
+    let (directory, name) = open_parent(root, path, false)?;
+    Ok(rustix::fs::unlinkat(directory, name, flags)?)
+}
+
+fn remove_empty_parents(root: &Path, mut path: &str) {
     while let Some((parent, _)) = path.rsplit_once('/')
-        && unlink(parent, AtFlags::REMOVEDIR).is_ok()
+        && unlink(root, parent, AtFlags::REMOVEDIR).is_ok()
     {
         path = parent;
     }
+}
+
+fn remove(root: &Path, path: &str) -> io::Result<()> {
+    unlink(root, path, AtFlags::empty()).map(|()| remove_empty_parents(root, path))
+}
+
+fn rename(root: &Path, from: &str, to: &str) -> io::Result<()> {
+    protect(&root.join(from))?;
+    let (old_directory, old) = open_parent(root, from, false)?;
+    let (new_directory, new) = open_parent(root, to, true)?;
+    if rustix::fs::statat(&new_directory, new, AtFlags::SYMLINK_NOFOLLOW).is_ok() {
+        return Err(io::Error::other(format!("{to:?} exists")));
+    }
+    rustix::fs::renameat(old_directory, old, new_directory, new)?;
+    remove_empty_parents(root, from);
     Ok(())
 }
 
@@ -169,6 +207,7 @@ fn open_parent<'a>(root: &Path, path: &'a str, create: bool) -> io::Result<(Owne
 
 fn open_part(root: &Path, path: &str, size: u64) -> io::Result<PartFile> {
     let (directory, name) = open_parent(root, path, true)?;
+    protect(&root.join(path))?;
     let in_use =
         || io::Error::other("its .wmall-part file is in use by another download, or belongs to another user");
     PartFile::open(directory, name.as_ref(), size)?.ok_or_else(in_use)
@@ -197,7 +236,7 @@ async fn update(
     let source = Source::Object(bucket, object_name);
     let download = match job.client.get(&source, None).await {
         Err(error) if error.code() == ErrorCode::NotFound => {
-            return Ok(Outcome::Skipped("it was removed meanwhile"));
+            return Ok(Outcome::Unstored("it was removed meanwhile"));
         }
         download => download?,
     };

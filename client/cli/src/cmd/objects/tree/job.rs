@@ -68,6 +68,13 @@ impl Remote {
     }
 }
 
+/// The side that a command changes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Direction {
+    Upload,
+    Download,
+}
+
 /// A command that works on many files.
 pub(super) struct Job {
     pub(super) client: Client,
@@ -77,6 +84,12 @@ pub(super) struct Job {
     /// Options for every upload, without the object name.
     pub(super) put: PutOptions,
     pub(super) dry_run: bool,
+    /// Names that the source must have.
+    pub(super) markers: Vec<String>,
+    pub(super) min_age: Option<std::time::Duration>,
+    pub(super) purges_grown: bool,
+    /// Whether to upload an unchanged file whose object has an earlier key.
+    pub(super) renews_key: bool,
     /// Set if the job makes several passes.
     pub(super) matches: Option<Matches>,
     threads: Semaphore,
@@ -85,7 +98,36 @@ pub(super) struct Job {
 impl Job {
     pub(super) fn new(client: Client, directory: PathBuf, remote: Remote) -> Self {
         let (filter, put, threads) = (Filter::default(), PutOptions::default(), Semaphore::new(MAX_THREADS));
-        Self { client, directory, remote, filter, put, dry_run: false, matches: None, threads }
+        Self {
+            client,
+            directory,
+            remote,
+            filter,
+            put,
+            dry_run: false,
+            markers: Vec::new(),
+            min_age: None,
+            purges_grown: false,
+            renews_key: false,
+            matches: None,
+            threads,
+        }
+    }
+
+    pub(super) async fn check_markers(&self, direction: Direction) -> Result<(), Failure> {
+        for marker in &self.markers {
+            let exists = match direction {
+                Direction::Upload => self.directory.join(marker).is_file(),
+                Direction::Download => self.chunk_size_of(marker).await?.is_some(),
+            };
+            if !exists {
+                return Err(Failure::refused(format!(
+                    "the source lacks the file {marker:?}, so nothing was changed"
+                ))
+                .hint("check the path or prefix, and that the disk is mounted"));
+            }
+        }
+        Ok(())
     }
 
     /// Runs local I/O on a blocking thread.
@@ -114,17 +156,31 @@ impl Job {
         }
         // Decide this before reading: the file must have been at rest for the whole read.
         let at_rest = !stamp.is_recent();
-        let (path, usual) = (self.directory.join(name), self.put.chunk_size.unwrap_or(DEFAULT_CHUNK_SIZE));
-        let keys = match self.client.seal_keys(&self.remote.bucket).await? {
-            Some(keys) => Some(self.client.sealed_with(keys, object.file).await?),
-            None => None,
-        };
-        let mut same = self.has_cid(&path, object, usual, keys.clone()).await;
-        if !same && let Some(chunk_size) = self.chunk_size_of(name).await?.filter(|size| *size != usual) {
-            same = self.has_cid(&path, object, chunk_size, keys).await;
-        }
+        let same = self.starts_with(name, object).await?;
         self.matches.iter().filter(|_| same && at_rest).for_each(|matches| matches.add(key));
         Ok(same)
+    }
+
+    /// Returns whether a local file starts with the content of an object, under any key.
+    pub(super) async fn starts_with(&self, name: &str, object: &ObjectRecord) -> Result<bool, Failure> {
+        let path = self.directory.join(name);
+        let usual = self.put.chunk_size.unwrap_or(DEFAULT_CHUNK_SIZE);
+        let keys = self.client.seal_keys(&self.remote.bucket).await?;
+        if self.has_cid(&path, object, usual, keys.clone()).await {
+            return Ok(true);
+        }
+        let Some(chunk_size) = self.chunk_size_of(name).await? else { return Ok(false) };
+        let keys = match keys {
+            Some(keys) => Some(self.client.sealed_with(keys, object.file).await?),
+            None if chunk_size == usual => return Ok(false),
+            None => None,
+        };
+        Ok(self.has_cid(&path, object, chunk_size, keys).await)
+    }
+
+    pub(super) async fn has_earlier_key(&self, object: &ObjectRecord) -> Result<bool, Failure> {
+        let Some(keys) = self.client.seal_keys(&self.remote.bucket).await? else { return Ok(false) };
+        Ok(keys.ids().last() != Some(&self.client.key_id(object.file).await?))
     }
 
     async fn has_cid(

@@ -1,4 +1,4 @@
-//! Commands for many files: `sync`, `put -r`, `get -r`, `rm -r`, and `put` with several files.
+//! Commands for many files: `sync`, `put -r`, `get -r`, `rm -r`, `undelete -r`, and `put` with several files.
 //!
 //! `put -r` and `get -r` are `sync` without `--delete`. The files are independent concurrent calls on one client,
 //! which combines the small ones into batches.
@@ -8,9 +8,13 @@ mod content;
 mod download;
 mod filter;
 mod job;
+pub(crate) mod reencrypt;
+mod removals;
 mod report;
 pub(crate) mod sync;
+mod unfinished;
 mod upload;
+mod versions;
 mod walk;
 
 use std::collections::BTreeMap;
@@ -23,20 +27,17 @@ use wmall_manifest::check_chunk_size;
 use compare::{Files, Objects};
 use content::Stamp;
 pub(crate) use job::Remote;
-use job::{Job, Workers};
+use job::{Direction, Job, Workers};
+use removals::{Limit, Removals};
 use report::Report;
 pub(crate) use report::{PlannedChange, TransferSummary};
+use unfinished::Unfinished;
+pub(crate) use versions::ALL_VERSIONS;
+use versions::Versions;
 use walk::Local;
 
 use crate::cmd::context::Context;
 use crate::exit::Failure;
-
-/// The side that a command changes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Direction {
-    Upload,
-    Download,
-}
 
 /// `wmall put -r`: uploads the new and changed files of a directory.
 pub(crate) async fn put(
@@ -47,8 +48,10 @@ pub(crate) async fn put(
 ) -> Result<(), Failure> {
     check_source(&directory)?;
     remote.check_for_upload()?;
-    let job = Arc::new(upload_job(context, directory, remote, options).await?);
-    run_once(context, &job, async |workers| pass(&job, workers, Direction::Upload, false).await).await
+    let mut job = upload_job(context, directory, remote, options).await?;
+    job.renews_key = true;
+    let job = Arc::new(job);
+    run_once(context, &job, async |workers| pass(&job, workers, Direction::Upload, None).await).await
 }
 
 /// `wmall put` with several files: uploads each under its own name.
@@ -69,6 +72,7 @@ pub(crate) async fn put_files(
         }
     }
     let job = Arc::new(upload_job(context, PathBuf::new(), remote, options).await?);
+    let unfinished = Arc::new(Unfinished::of(&job).await?);
     run_once(context, &job, async |workers| {
         let files: Vec<_> = files.into_iter().map(|(name, path)| (name, named_file(&path))).collect();
         let size =
@@ -76,10 +80,12 @@ pub(crate) async fn put_files(
         workers.report.set_total(files.len() as u64, files.iter().map(|(_, file)| size(file)).sum());
         for (name, file) in files {
             let (job, size) = (job.clone(), size(&file));
+            let unfinished = unfinished.clone();
             let work = |name: String, meter| async move {
                 let ((path, stamp), object) = (file?, Some(job.remote.object(&name)?));
                 upload::upload(
                     &job,
+                    &unfinished,
                     path,
                     stamp,
                     PutOptions { object, progress: Some(meter), ..job.put.clone() },
@@ -111,7 +117,7 @@ fn named_file(path: &Path) -> Result<(PathBuf, Stamp), Failure> {
 pub(crate) async fn get(context: &Context, remote: Remote, directory: PathBuf) -> Result<(), Failure> {
     let job = Arc::new(Job::new(context.connect().await?, directory, remote));
     require_objects(&job).await?;
-    run_once(context, &job, async |workers| pass(&job, workers, Direction::Download, false).await).await
+    run_once(context, &job, async |workers| pass(&job, workers, Direction::Download, None).await).await
 }
 
 /// `wmall rm -r`: removes the objects under a prefix.
@@ -132,6 +138,41 @@ pub(crate) async fn remove(
         Ok(())
     })
     .await
+}
+
+/// What to do with the removed versions under a prefix.
+pub(crate) enum Removed {
+    /// Restore the newest version in this range of each name that is not in use.
+    Restore(std::ops::RangeInclusive<u64>),
+    Purge,
+}
+
+/// `wmall undelete -r` and `wmall rm -r --removed`.
+pub(crate) async fn removed(
+    context: &Context,
+    remote: Remote,
+    action: Removed,
+    dry_run: bool,
+) -> Result<(), Failure> {
+    let mut job = Job::new(context.connect().await?, PathBuf::new(), remote);
+    job.dry_run = dry_run;
+    let job = Arc::new(job);
+    let Removed::Restore(range) = action else {
+        let all = Versions::new(&job, ALL_VERSIONS);
+        return run_once(context, &job, async |workers| {
+            versions::purge_all(&job, all, &workers.report).await
+        })
+        .await;
+    };
+    let mut chosen = Versions::new(&job, range);
+    if chosen.peek().await?.is_none() {
+        return Err(Failure::check(
+            "not_found",
+            "there are no such removed versions; they may have expired or been restored",
+        )
+        .hint("`wmall ls --removed` lists the versions that can be restored"));
+    }
+    run_once(context, &job, async |workers| versions::restore_all(&job, chosen, workers).await).await
 }
 
 /// Connects, and rejects what would fail every upload: an invalid chunk size or an unknown bucket.
@@ -168,16 +209,23 @@ async fn pass(
     job: &Arc<Job>,
     workers: &mut Workers,
     direction: Direction,
-    delete: bool,
+    delete: Option<Limit>,
 ) -> Result<(), Failure> {
+    job.check_markers(direction).await?;
+    let planned = if delete.is_some() { Removals::plan(job, direction).await? } else { Removals::default() };
+    job.check_markers(direction).await?;
+    // New files are copied even if too many would be removed.
+    let within_limit = delete.map_or(Ok(()), |limit| planned.check(limit));
+    let removals = if within_limit.is_ok() { planned } else { Removals::default() };
     let mut counting = tokio::task::JoinSet::new();
     if workers.report.shows_progress() {
         counting.spawn(count(job.clone(), workers.report.clone(), direction));
     }
     match direction {
-        Direction::Upload => upload::pass(job, workers, delete).await,
-        Direction::Download => download::pass(job, workers, delete).await,
+        Direction::Upload => upload::pass(job, workers, &removals).await?,
+        Direction::Download => download::pass(job, workers, &removals).await?,
     }
+    within_limit
 }
 
 async fn count(job: Arc<Job>, report: Arc<Report>, direction: Direction) -> Result<(), Failure> {
@@ -203,13 +251,17 @@ async fn count(job: Arc<Job>, report: Arc<Report>, direction: Direction) -> Resu
 /// Runs `work`, and waits for the files that it started. Returns their summary, and the error that ended the work
 /// early, if any.
 async fn run(
+    job: &Job,
     report: Arc<Report>,
     work: impl AsyncFnOnce(&mut Workers) -> Result<(), Failure>,
 ) -> Result<(TransferSummary, Result<(), Failure>), Failure> {
     let mut workers = Workers::new(report.clone());
     let started = work(&mut workers).await;
     let finished = workers.finish().await;
-    Ok((report.finish()?, started.and(finished)))
+    let undo = if report.can_undo() { versions::undo_command(job, &report).await } else { Ok(None) };
+    let mut summary = report.finish()?;
+    let found = undo.map(|undo| summary.undo = undo);
+    Ok((summary, started.and(finished).and(found)))
 }
 
 /// Runs `work`, prints the summary, and fails if any file did.
@@ -218,7 +270,7 @@ async fn run_once(
     job: &Job,
     work: impl AsyncFnOnce(&mut Workers) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
-    let (summary, ended) = run(Report::new(context.format, job.dry_run, context.quiet), work).await?;
+    let (summary, ended) = run(job, Report::new(context.format, job.dry_run, context.quiet), work).await?;
     job.client.close().await;
     if ended.is_ok() || summary != TransferSummary::default() {
         summary.print(context, job.dry_run)?;

@@ -1,5 +1,7 @@
 //! The progress bar and the summary of a command that works on many files.
 
+use std::collections::HashSet;
+use std::hash::{BuildHasher, RandomState};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -35,7 +37,12 @@ pub(super) enum Outcome {
     Uploaded(u64),
     Downloaded(u64),
     Removed,
+    /// An object was removed, and can be restored.
+    Trashed,
+    Restored,
     Unchanged,
+    /// A skipped file that belongs in the destination.
+    Unstored(&'static str),
     Skipped(&'static str),
 }
 
@@ -50,6 +57,10 @@ pub(crate) struct TransferSummary {
     unchanged: u64,
     /// Number of files or objects that were removed.
     removed: u64,
+    /// The command that restores the removed objects.
+    pub(super) undo: Option<String>,
+    /// Number of objects that were restored.
+    restored: u64,
     /// Number of entries that were skipped, such as symbolic links. They do not fail the command.
     skipped: u64,
     /// Number of files that failed.
@@ -57,7 +68,7 @@ pub(crate) struct TransferSummary {
     /// The first 1,000 skipped entries.
     skips: Vec<FileProblem>,
     /// The first 1,000 failed files.
-    pub(super) failures: Vec<FileProblem>,
+    failures: Vec<FileProblem>,
 }
 
 /// A file that failed or was skipped.
@@ -85,7 +96,7 @@ impl FileProblem {
 /// A change that `--dry-run` did not make.
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct PlannedChange {
-    /// `upload`, `download` or `remove`.
+    /// `upload`, `download`, `remove` or `restore`.
     action: &'static str,
     /// Path below the directory or prefix.
     name: String,
@@ -106,8 +117,11 @@ struct State {
     /// The output of a dry run, and the changes that are not yet printed.
     plan: Option<(Listing, Vec<PlannedChange>)>,
     cluster_failures: u32,
-    /// Whether a file failed for another reason than being written to, which a busy file does in every pass.
-    holds_removals: bool,
+    /// The first file that belongs in the destination, and was not copied.
+    unstored: Option<String>,
+    /// Hashes of the names of the objects that can be restored.
+    trashed: HashSet<u64>,
+    hasher: RandomState,
     /// The error that ends the pass early.
     fatal: Option<Failure>,
 }
@@ -158,15 +172,26 @@ impl Report {
             reason: reason.into(),
             hint: hint.into(),
         };
+        if matches!(outcome, Ok(Outcome::Unstored(_)) | Err(_)) {
+            state.unstored.get_or_insert_with(|| name.clone());
+        }
+        if matches!(outcome, Ok(Outcome::Trashed)) {
+            let hash = state.hasher.hash_one(name.as_str());
+            state.trashed.insert(hash);
+        }
         let action = match outcome {
             Ok(Outcome::Uploaded(bytes)) => state.copied(bytes, "upload"),
             Ok(Outcome::Downloaded(bytes)) => state.copied(bytes, "download"),
-            Ok(Outcome::Removed) => {
+            Ok(Outcome::Restored) => {
+                state.summary.restored += 1;
+                "restore"
+            }
+            Ok(Outcome::Removed | Outcome::Trashed) => {
                 state.summary.removed += 1;
                 "remove"
             }
             Ok(Outcome::Unchanged) => return state.summary.unchanged += 1,
-            Ok(Outcome::Skipped(reason)) => {
+            Ok(Outcome::Skipped(reason) | Outcome::Unstored(reason)) => {
                 state.summary.skipped += 1;
                 return self.list(&mut state.summary.skips, problem("skipped", reason, ""));
             }
@@ -174,7 +199,12 @@ impl Report {
             Err(failure) if failure.code() == "denied" => return state.fatal = Some(failure),
             Err(failure) => {
                 state.summary.failed += 1;
-                state.holds_removals |= failure.code() != "changed";
+                if state.cluster_failures == 0
+                    && CLUSTER_ERRORS.contains(&failure.code())
+                    && self.shows_progress()
+                {
+                    self.bar.note(&format!("warning: {}", failure.reason()));
+                }
                 self.list(
                     &mut state.summary.failures,
                     problem(failure.code(), failure.reason(), failure.advice()),
@@ -202,22 +232,26 @@ impl Report {
     }
 
     /// Decides whether `--delete` may remove anything, after all files were copied.
-    pub(super) fn allow_removals(&self, source_has_files: bool) -> Result<(), Failure> {
-        if !source_has_files {
-            let reason = "the source has no files, so --delete would remove everything; nothing was removed";
-            return Err(
-                Failure::refused(reason).hint("check the path or prefix, and that the disk is mounted")
-            );
-        }
-        // A file that failed may be the new name of one that would be removed.
-        if self.state().holds_removals {
-            return Err(Failure::check(
+    pub(super) fn allow_removals(&self) -> Result<(), Failure> {
+        // That file may be the new name of one that would be removed.
+        self.state().unstored.as_ref().map_or(Ok(()), |name| {
+            Err(Failure::check(
                 "files_failed",
-                "--delete was not applied, because some files failed",
+                "--delete was not applied, because some files are not copied yet",
             )
-            .hint("fix the causes in the summary or use --exclude, and run the command again"));
-        }
-        Ok(())
+            .hint(format!(
+                "run the command again once {name:?} can be copied, or leave it out with --exclude"
+            )))
+        })
+    }
+
+    pub(super) fn can_undo(&self) -> bool {
+        !self.state().trashed.is_empty()
+    }
+
+    pub(super) fn has_trashed(&self, name: &str) -> bool {
+        let state = self.state();
+        state.trashed.contains(&state.hasher.hash_one(name))
     }
 
     pub(super) fn has_changes(&self) -> bool {
@@ -262,12 +296,18 @@ impl TransferSummary {
         self.copied + self.removed > 0
     }
 
-    fn text(&self) -> String {
+    /// Returns the names and codes of the skipped and failed files. A reason may differ in every pass.
+    pub(super) fn problems(&self) -> Vec<(String, String)> {
+        self.skips.iter().chain(&self.failures).map(|file| (file.name.clone(), file.code.clone())).collect()
+    }
+
+    pub(super) fn text(&self) -> String {
         let copied = format!("copied ({})", output::bytes(self.bytes));
         let counts = [
             (self.copied, copied.as_str()),
             (self.unchanged, "unchanged"),
             (self.removed, "removed"),
+            (self.restored, "restored"),
             (self.skipped, "skipped"),
             (self.failed, "failed"),
         ];
@@ -276,11 +316,12 @@ impl TransferSummary {
             .filter(|(count, _)| *count > 0)
             .map(|(count, what)| format!("{count} {what}"))
             .collect();
-        let totals = if totals.is_empty() { "the source has no files".into() } else { totals.join(", ") };
+        let totals = if totals.is_empty() { "there are no files".into() } else { totals.join(", ") };
         self.skips
             .iter()
             .chain(&self.failures)
             .map(FileProblem::line)
+            .chain(self.undo.iter().map(|undo| format!("to undo the removals: {undo}")))
             .chain([totals])
             .collect::<Vec<_>>()
             .join("\n")

@@ -9,6 +9,7 @@ use wmall_client::PutOptions;
 
 use super::filter::Filter;
 use super::job::{Job, Matches, Remote};
+use super::removals::Limit;
 use super::report::Report;
 use super::{Direction, check_source, pass, run, run_once, upload_job};
 use crate::cmd::context::Context;
@@ -25,9 +26,21 @@ pub(crate) struct SyncArgs {
     source: OsString,
     /// BUCKET/PREFIX/ or directory to copy to.
     dest: OsString,
-    /// Also remove what exists only in DEST. Rejected if SOURCE is empty.
+    /// Also remove what exists only in DEST. Rejected if SOURCE has no content.
     #[arg(long)]
     delete: bool,
+    /// Remove nothing if --delete would remove more than N files, or N% of them. [default: half, or 10 files]
+    #[arg(long, value_parser = Limit::parse, value_name = "N|N%", requires = "delete")]
+    max_delete: Option<Limit>,
+    /// Change nothing unless SOURCE has this file, which shows that its disk is mounted. Repeatable.
+    #[arg(long = "require", value_name = "FILE")]
+    markers: Vec<String>,
+    /// Upload only files that have not changed for this long. [default: 10m with --watch under retention, or 0s]
+    #[arg(long, value_parser = parse_duration, value_name = "TIME")]
+    min_age: Option<Duration>,
+    /// Purge the replaced version of a file that has only grown. Needs the admin scope.
+    #[arg(long)]
+    purge_grown: bool,
     /// List what would be copied or removed, and change nothing.
     #[arg(long)]
     dry_run: bool,
@@ -55,16 +68,22 @@ pub(crate) async fn sync(context: &Context, args: SyncArgs) -> Result<(), Failur
     if direction == Direction::Upload {
         check_source(&directory)?;
         remote.check_for_upload()?;
+    } else if args.min_age.is_some() || args.purge_grown {
+        return Err(Failure::usage("--min-age and --purge-grown apply only to uploads"));
     }
     let chunk_size = args.chunk_size.map(|n| u32::try_from(n).unwrap_or(u32::MAX));
     let options = PutOptions { chunk_size, ack: args.ack.into(), ..PutOptions::default() };
     let mut job = upload_job(context, directory, remote, options).await?;
     (job.filter, job.dry_run, job.matches) = (args.filter, args.dry_run, args.watch.then(Matches::default));
+    job.markers = args.markers;
+    job.min_age = args.min_age;
+    job.purges_grown = args.purge_grown;
+    let delete = args.delete.then(|| args.max_delete.unwrap_or(Limit::Default));
     let job = Arc::new(job);
     if args.watch {
-        return watch(context, &job, direction, args.delete, args.interval.max(MIN_INTERVAL)).await;
+        return watch(context, &job, direction, delete, args.interval.max(MIN_INTERVAL)).await;
     }
-    run_once(context, &job, async |workers| pass(&job, workers, direction, args.delete).await).await
+    run_once(context, &job, async |workers| pass(&job, workers, direction, delete).await).await
 }
 
 /// Decides which argument is the directory: the one that cannot be `BUCKET/PREFIX/`, or else, if
@@ -102,7 +121,7 @@ async fn watch(
     context: &Context,
     job: &Arc<Job>,
     direction: Direction,
-    delete: bool,
+    delete: Option<Limit>,
     interval: Duration,
 ) -> Result<(), Failure> {
     let (mut failures, mut error) = (None, None);
@@ -110,14 +129,14 @@ async fn watch(
         let begun = Instant::now();
         job.matches.iter().for_each(Matches::start_pass);
         let report = Report::new(context.format, false, context.quiet || failures.is_some());
-        let (summary, ended) = run(report, async |workers| {
+        let (summary, ended) = run(job, report, async |workers| {
             if direction == Direction::Upload {
                 check_source(&job.directory)?;
             }
             pass(job, workers, direction, delete).await
         })
         .await?;
-        if summary.has_changes() || failures.as_ref() != Some(&summary.failures) {
+        if summary.has_changes() || failures.as_ref() != Some(&summary.problems()) {
             summary.print(context, false)?;
         }
         let reason = ended.as_ref().err().map(|failure| failure.reason().to_string());
@@ -129,7 +148,7 @@ async fn watch(
         // Scanning a large directory in which nothing changes takes at most half of the time.
         let idle_pass =
             if summary.has_changes() || reason.is_some() { Duration::ZERO } else { begun.elapsed() };
-        (failures, error) = (Some(summary.failures), reason);
+        (failures, error) = (Some(summary.problems()), reason);
         tokio::time::sleep(interval.max(idle_pass)).await;
     }
 }

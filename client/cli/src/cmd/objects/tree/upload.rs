@@ -10,53 +10,45 @@ use wmall_proto::file::ObjectRecord;
 use wmall_proto::rpc::Condition;
 use wmall_proto::{ErrorCode, RpcError};
 
-use super::compare::{Comparison, Pair, Parents};
+use super::compare::{Comparison, Pair};
 use super::content::{self, Stamp};
 use super::job::{Job, SMALL_BYTES, Workers};
+use super::removals::Removals;
 use super::report::Outcome;
+use super::unfinished::Unfinished;
 use super::walk::Local;
 use crate::exit::Failure;
 
 /// Number of attempts for a file that keeps changing.
 const ATTEMPTS: u32 = 3;
 
-/// Uploads the new and changed files. With `delete`, then removes the objects that have no file, so that a renamed
+/// Uploads the new and changed files. Then removes the planned objects, so that a renamed
 /// file is never absent under both names.
-pub(super) async fn pass(job: &Arc<Job>, workers: &mut Workers, delete: bool) -> Result<(), Failure> {
-    let (mut comparison, mut has_files, mut has_extra) = (Comparison::new(job), false, false);
+pub(super) async fn pass(job: &Arc<Job>, workers: &mut Workers, removals: &Removals) -> Result<(), Failure> {
+    let unfinished = Arc::new(Unfinished::of(job).await?);
+    let mut comparison = Comparison::new(job);
     while let Some(Pair { name, local, remote }) = comparison.next().await? {
         match local {
-            None => has_extra = true,
+            None => {}
             Some(Local::Special(_)) if !job.filter.selects(&name) => {}
             Some(Local::Special(reason)) => workers.report.record(name, Ok(Outcome::Skipped(reason))),
             Some(Local::Failed(failure)) => workers.report.record(name, Err(failure)),
             Some(Local::File(stamp)) => {
-                has_files = true;
-                let work = |name, meter| update(job.clone(), name, stamp, remote, meter);
+                let work = |name, meter| update(job.clone(), unfinished.clone(), name, stamp, remote, meter);
                 workers.start(name, Some(stamp.size), work).await?;
             }
         }
     }
     workers.finish().await?;
-    if !(delete && has_extra) {
+    if removals.is_empty() {
         return Ok(());
     }
-    workers.report.allow_removals(has_files)?;
-    remove_extra(job, workers).await
-}
-
-async fn remove_extra(job: &Arc<Job>, workers: &mut Workers) -> Result<(), Failure> {
+    workers.report.allow_removals()?;
     let mut comparison = Comparison::new(job);
-    if !comparison.files.has_next().await? {
-        return workers.report.allow_removals(false);
-    }
-    // Nothing is known about the files below an unreadable directory or a symbolic link, so their objects stay.
-    let mut unknown = Parents::default();
     while let Some(Pair { name, local, remote }) = comparison.next().await? {
         match (local, remote) {
             (Some(Local::Failed(failure)), _) if name.is_empty() => return Err(failure),
-            (Some(Local::Special(_) | Local::Failed(_)), _) => unknown.add(&name),
-            (None, Some(object)) if unknown.above(&name).is_none() => {
+            (None, Some(object)) if removals.includes(&name) => {
                 workers.start(name, None, |name, _| remove(job.clone(), name, object, false)).await?;
             }
             _ => {}
@@ -78,20 +70,22 @@ pub(super) async fn remove(
     }
     match job.client.remove(bucket, name, Condition::Match(object.file), purge).await {
         Err(error) if error.code() == ErrorCode::NotFound => Ok(Outcome::Skipped("it was removed meanwhile")),
-        removed => Ok(removed.map(|()| Outcome::Removed)?),
+        removed => Ok(removed.map(|()| if purge { Outcome::Removed } else { Outcome::Trashed })?),
     }
 }
 
 async fn update(
     job: Arc<Job>,
+    unfinished: Arc<Unfinished>,
     name: String,
     stamp: Stamp,
     remote: Option<ObjectRecord>,
     meter: Progress,
 ) -> Result<Outcome, Failure> {
     let mut chunk_size = job.put.chunk_size;
-    if let Some(object) = remote {
-        if job.is_same(&name, stamp, &object).await? {
+    if let Some(object) = &remote {
+        let renews_key = job.renews_key && !unfinished.is_retained;
+        if job.is_same(&name, stamp, object).await? && !(renews_key && job.has_earlier_key(object).await?) {
             return Ok(Outcome::Unchanged);
         }
         // Two versions share chunks only if they have the same chunk size.
@@ -101,21 +95,35 @@ async fn update(
     }
     let object = Some(job.remote.object(&name)?);
     let options = PutOptions { object, chunk_size, progress: Some(meter), ..job.put.clone() };
-    upload(&job, job.directory.join(name), stamp, options).await
+    let outcome = upload(&job, &unfinished, job.directory.join(&name), stamp, options).await?;
+    if let (Outcome::Uploaded(size), Some(old)) = (&outcome, remote)
+        && job.purges_grown
+        && !job.dry_run
+        && *size > old.size
+        && job.starts_with(&name, &old).await?
+    {
+        let (bucket, name) = job.remote.object(&name)?;
+        job.client.purge_versions_of(&bucket, &name, Some(old.file)).await?;
+    }
+    Ok(outcome)
 }
 
 /// Uploads one file, whose attributes were `stamp` when it was listed. Retries if it changes meanwhile.
 pub(super) async fn upload(
     job: &Job,
+    unfinished: &Unfinished,
     path: PathBuf,
     mut stamp: Stamp,
     options: PutOptions,
 ) -> Result<Outcome, Failure> {
-    if job.dry_run {
-        return Ok(Outcome::Uploaded(stamp.size));
-    }
     let mut attempts = 1..ATTEMPTS;
     loop {
+        if let Some(outcome) = unfinished.check(job, &path, stamp).await {
+            return outcome;
+        }
+        if job.dry_run {
+            return Ok(Outcome::Uploaded(stamp.size));
+        }
         let wait = stamp.time_to_settle();
         if !wait.is_zero() {
             tokio::time::sleep(wait).await;
@@ -136,7 +144,7 @@ pub(super) async fn upload(
             Err(error) => return Err(error.into()),
         };
         return match error.kind() {
-            ErrorKind::NotFound => Ok(Outcome::Skipped("it was removed meanwhile")),
+            ErrorKind::NotFound => Ok(Outcome::Unstored("it was removed meanwhile")),
             _ => Err(Failure::local("cannot read it", &error)),
         };
     }

@@ -1,0 +1,79 @@
+//! Brings a collection's files into line with the chain after the store's metadata was restored or rebuilt.
+
+use std::collections::BTreeSet;
+
+use wmall_client_store::Source;
+use wmall_proto::FileId;
+use wmall_proto::rpc::Condition;
+
+use super::{PrivateError, PrivateRecords, Regrant};
+
+/// Turns the errors of a file that is missing, lost or not a record into `None`.
+fn if_readable<T>(result: Result<T, PrivateError>) -> Result<Option<T>, PrivateError> {
+    use wmall_proto::ErrorCode::{Corrupt, Denied, NotFound, Unavailable};
+    match result {
+        Err(PrivateError::Store(error))
+            if matches!(error.code(), Corrupt | Denied | NotFound | Unavailable) =>
+        {
+            Ok(None)
+        }
+        result => result.map(Some),
+    }
+}
+
+impl PrivateRecords<'_> {
+    /// As the owner, searches `candidates` for the records that cannot be read, by their commitments, and stores them
+    /// under their names. Also repeats the purges and the changes of members. Returns the records that are still missing.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the chain or the store is unreachable, or denies a candidate or a write. It is safe to repeat.
+    pub async fn recover(&self, candidates: &[FileId]) -> Result<Vec<[u8; 32]>, PrivateError> {
+        let audience = self.audience().await?;
+        let mut missing = BTreeSet::new();
+        let mut authors = BTreeSet::new();
+        let mut after = None;
+        loop {
+            let page = self.chain.private_records(&self.collection, after).await?;
+            let Some(last) = page.last() else { break };
+            after = Some(last.id);
+            for listed in page {
+                // The list is not proven.
+                let record = self.record(&listed.id).await?;
+                if record.purged_ms.is_some() {
+                    self.delete(&record.id).await?;
+                } else if let Some(opened) = if_readable(self.read_file(&record.id).await)? {
+                    let condition = Condition::Match(opened.id);
+                    self.pass_on(&record.id, opened, &audience, Regrant::Added, condition).await?;
+                } else {
+                    missing.insert(record.id);
+                    authors.insert(record.author);
+                }
+            }
+        }
+        let keys = self.store.seal_keys(&self.bucket).await?;
+        for file in candidates {
+            if missing.is_empty() {
+                break;
+            }
+            let download = match keys.clone() {
+                Some(keys) => self.store.get_sealed(*file, None, keys).await,
+                None => self.store.get(&Source::File(*file), None).await,
+            };
+            let opened = match download {
+                Err(error) if error.code() == wmall_proto::ErrorCode::Denied => return Err(error.into()),
+                Err(error) => Err(error.into()),
+                Ok(download) => self.decrypt(download, None).await,
+            };
+            let Some(opened) = if_readable(opened)? else { continue };
+            let found = authors
+                .iter()
+                .filter_map(|author| self.commitment(author, &opened))
+                .find(|id| missing.remove(id));
+            if let Some(id) = found {
+                self.pass_on(&id, opened, &audience, Regrant::Removed, Condition::None).await?;
+            }
+        }
+        Ok(missing.into_iter().collect())
+    }
+}

@@ -1,0 +1,106 @@
+//! Decides what `--delete` may remove.
+//!
+//! The removals are planned before anything is copied. A file that is renamed meanwhile is therefore either copied under
+//! its new name, or kept under its old one.
+
+use std::collections::HashSet;
+use std::hash::{BuildHasher, RandomState};
+use std::sync::Arc;
+
+use super::compare::{Comparison, Pair, Parents};
+use super::job::{Direction, Job};
+use super::walk::Local;
+use crate::exit::Failure;
+
+/// Number of removals that the default limit always allows.
+const FEW: u64 = 10;
+
+/// The most that one pass may remove.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Limit {
+    Default,
+    Files(u64),
+    Percent(u64),
+}
+
+impl Limit {
+    pub(super) fn parse(text: &str) -> Result<Self, &'static str> {
+        let limit = match text.strip_suffix('%') {
+            Some(percent) => percent.parse().ok().filter(|percent| *percent <= 100).map(Self::Percent),
+            None => text.parse().ok().map(Self::Files),
+        };
+        limit.ok_or("give a number of files, or a share from 0% to 100%")
+    }
+
+    fn of(self, total: u64) -> u64 {
+        match self {
+            Self::Default => FEW.max(total / 2),
+            Self::Files(count) => count,
+            Self::Percent(percent) => total * percent / 100,
+        }
+    }
+}
+
+/// The names that exist only in the destination, as 64-bit hashes.
+#[derive(Default)]
+pub(super) struct Removals {
+    hasher: RandomState,
+    names: HashSet<u64>,
+    /// Number of names in the destination.
+    total: u64,
+}
+
+impl Removals {
+    /// Compares both sides. Fails if there is something to remove, and the source has no content.
+    pub(super) async fn plan(job: &Arc<Job>, direction: Direction) -> Result<Self, Failure> {
+        let mut plan = Self::default();
+        let mut comparison = Comparison::new(job);
+        let mut has_content = false;
+        // Nothing is known about the files below an unreadable directory or a symbolic link, so their objects stay.
+        let mut unknown = Parents::default();
+        while let Some(Pair { name, local, remote }) = comparison.next().await? {
+            plan.total +=
+                u64::from(if direction == Direction::Upload { remote.is_some() } else { local.is_some() });
+            match (direction, local, remote) {
+                (_, Some(Local::Failed(failure)), _) if name.is_empty() => return Err(failure),
+                (Direction::Upload, Some(Local::File(stamp)), _) => has_content |= stamp.size > 0,
+                (Direction::Upload, Some(_), _) => unknown.add(&name),
+                (Direction::Upload, None, _) if unknown.above(&name).is_some() => {}
+                (Direction::Download, _, Some(object)) => has_content |= object.size > 0,
+                (Direction::Upload, None, _) | (Direction::Download, Some(Local::File(_)), None) => {
+                    plan.names.insert(plan.hasher.hash_one(name.as_str()));
+                }
+                (Direction::Download, _, None) => {}
+            }
+        }
+        if !has_content && !plan.is_empty() {
+            return Err(Failure::refused(
+                "the source has no content, so --delete would remove everything; nothing was changed",
+            )
+            .hint("check the path or prefix, and that the disk is mounted"));
+        }
+        Ok(plan)
+    }
+
+    pub(super) fn check(&self, limit: Limit) -> Result<(), Failure> {
+        let count = self.names.len() as u64;
+        let allowed = limit.of(self.total);
+        if count <= allowed {
+            return Ok(());
+        }
+        let reason = format!(
+            "--delete would remove {count} of {} files, but the limit is {allowed}; nothing was removed",
+            self.total
+        );
+        Err(Failure::refused(reason)
+            .hint(format!("check that every disk is mounted; if this is intended, use --max-delete {count}")))
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.names.is_empty()
+    }
+
+    pub(super) fn includes(&self, name: &str) -> bool {
+        self.names.contains(&self.hasher.hash_one(name))
+    }
+}

@@ -1,0 +1,73 @@
+//! Recognises files that may be half written. Under retention, such a half could not be replaced.
+
+use std::collections::HashSet;
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use super::content::Stamp;
+use super::job::Job;
+use super::report::Outcome;
+use crate::exit::Failure;
+
+/// Default of `--min-age` for `--watch` in a bucket with retention.
+const RETAINED_MIN_AGE: Duration = Duration::from_secs(600);
+
+/// What one pass requires of a file before it uploads the file.
+pub(super) struct Unfinished {
+    min_age: Duration,
+    pub(super) is_retained: bool,
+    checks_writers: bool,
+    /// The files that were open for writing, and when they were listed.
+    written: tokio::sync::Mutex<Option<(std::time::Instant, HashSet<PathBuf>)>>,
+}
+
+/// Returns the files that are open for writing, in the processes that this user can inspect.
+fn open_for_writing() -> HashSet<PathBuf> {
+    let list = |directory: PathBuf| fs::read_dir(directory).into_iter().flatten().flatten();
+    let descriptors = list("/proc".into()).flat_map(|process| list(process.path().join("fd")));
+    let writable =
+        descriptors.filter(|link| link.metadata().is_ok_and(|link| link.permissions().mode() & 0o200 != 0));
+    writable.filter_map(|link| fs::read_link(link.path()).ok()).collect()
+}
+
+impl Unfinished {
+    pub(super) async fn of(job: &Job) -> Result<Self, Failure> {
+        let is_retained = job.client.bucket(job.remote.bucket.clone()).await?.rules.retention_ms > 0;
+        let default = if is_retained && job.matches.is_some() { RETAINED_MIN_AGE } else { Duration::ZERO };
+        Ok(Self {
+            min_age: job.min_age.unwrap_or(default),
+            is_retained,
+            checks_writers: is_retained && job.min_age.is_none(),
+            written: Default::default(),
+        })
+    }
+
+    /// Returns the outcome of a file that must not be uploaded yet.
+    pub(super) async fn check(
+        &self,
+        job: &Job,
+        path: &Path,
+        stamp: Stamp,
+    ) -> Option<Result<Outcome, Failure>> {
+        if stamp.age() < self.min_age {
+            return Some(Ok(Outcome::Unstored("it is younger than --min-age")));
+        }
+        if !self.checks_writers {
+            return None;
+        }
+        let mut written = self.written.lock().await;
+        // A file that changed after the last listing may have a new writer.
+        if written.as_ref().is_none_or(|(at, _)| stamp.age() <= at.elapsed()) {
+            *written = job.blocking(|| Ok((std::time::Instant::now(), open_for_writing()))).await.ok();
+        }
+        written.as_ref()?.1.contains(&path.canonicalize().ok()?).then(|| {
+            Err(Failure::check(
+                "changed",
+                "a process has it open for writing, and retention would lock its present content",
+            )
+            .hint("run again when the file is closed, or rely on its age with `wmall sync --min-age`"))
+        })
+    }
+}

@@ -1,0 +1,110 @@
+//! Works on the removed versions under a prefix: restores them, purges them, and finds those of a run.
+
+use std::collections::VecDeque;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+use wmall_proto::file::TrashEntry;
+use wmall_proto::{ErrorCode, ObjectName};
+
+use super::job::{Job, Remote, Workers};
+use super::report::{Outcome, Report};
+use crate::exit::Failure;
+
+pub(crate) const ALL_VERSIONS: RangeInclusive<u64> = 0..=u64::MAX;
+
+/// The removed versions in a range, sorted by name and then by age.
+pub(super) struct Versions<'a> {
+    job: &'a Job,
+    range: RangeInclusive<u64>,
+    page: VecDeque<TrashEntry>,
+    after: Option<(ObjectName, u64)>,
+    more: bool,
+}
+
+impl<'a> Versions<'a> {
+    pub(super) fn new(job: &'a Job, range: RangeInclusive<u64>) -> Self {
+        Self { job, range, page: VecDeque::new(), after: None, more: true }
+    }
+
+    pub(super) async fn peek(&mut self) -> Result<Option<&TrashEntry>, Failure> {
+        let Remote { bucket, prefix } = &self.job.remote;
+        while self.page.is_empty() && self.more {
+            let (page, more) =
+                self.job.client.trash(bucket.clone(), prefix.clone(), self.after.take(), 1000).await?;
+            self.after = page.last().map(|last| (last.name.clone(), last.version));
+            self.more = more && self.after.is_some();
+            self.page.extend(page.into_iter().filter(|entry| self.range.contains(&entry.version)));
+        }
+        Ok(self.page.front())
+    }
+
+    /// Returns the next version, with its name below the prefix.
+    pub(super) async fn next(&mut self) -> Result<Option<(String, TrashEntry)>, Failure> {
+        self.peek().await?;
+        let below =
+            |entry: &TrashEntry| entry.name.as_str().strip_prefix(&self.job.remote.prefix).map(String::from);
+        Ok(self.page.pop_front().map(|entry| (below(&entry).unwrap_or_default(), entry)))
+    }
+
+    /// Returns the newest version of the next name.
+    async fn next_newest(&mut self) -> Result<Option<(String, TrashEntry)>, Failure> {
+        while let Some((name, entry)) = self.next().await? {
+            if self.peek().await?.is_none_or(|later| later.name != entry.name) {
+                return Ok(Some((name, entry)));
+            }
+        }
+        Ok(None)
+    }
+}
+
+pub(super) async fn restore_all(
+    job: &Arc<Job>,
+    mut versions: Versions<'_>,
+    workers: &mut Workers,
+) -> Result<(), Failure> {
+    while let Some((name, entry)) = versions.next_newest().await? {
+        workers.start(name, Some(0), |name, _| restore(job.clone(), name, entry)).await?;
+    }
+    Ok(())
+}
+
+async fn restore(job: Arc<Job>, name: String, entry: TrashEntry) -> Result<Outcome, Failure> {
+    if job.dry_run {
+        return Ok(job.chunk_size_of(&name).await?.map_or(Outcome::Restored, |_| Outcome::Unchanged));
+    }
+    match job.client.restore(job.remote.bucket.clone(), entry.name, Some(entry.version)).await {
+        Err(error) if error.code() == ErrorCode::AlreadyExists => Ok(Outcome::Unchanged),
+        restored => Ok(restored.map(|()| Outcome::Restored)?),
+    }
+}
+
+pub(super) async fn purge_all(job: &Job, mut versions: Versions<'_>, report: &Report) -> Result<(), Failure> {
+    while versions.peek().await?.is_some() {
+        if !job.dry_run {
+            let page = versions.page.iter().map(|entry| (entry.name.clone(), entry.version)).collect();
+            job.client.purge(job.remote.bucket.clone(), page).await?;
+        }
+        while !versions.page.is_empty()
+            && let Some((name, _)) = versions.next().await?
+        {
+            report.record(name, Ok(Outcome::Removed));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the command that restores the objects that a run has removed, unless they have expired.
+pub(super) async fn undo_command(job: &Job, report: &Report) -> Result<Option<String>, Failure> {
+    let mut versions = Versions::new(job, ALL_VERSIONS);
+    let mut first = u64::MAX;
+    let mut last = None;
+    while let Some((name, entry)) = versions.next_newest().await? {
+        if report.has_trashed(&name) {
+            first = first.min(entry.version);
+            last = last.max(Some(entry.version));
+        }
+    }
+    let place = format!("{}/{}", job.remote.bucket, job.remote.prefix).replace('\'', r"'\''");
+    Ok(last.map(|last| format!("wmall undelete -r '{place}' --versions {first}-{last}")))
+}

@@ -1,0 +1,84 @@
+//! The query parameters and `x-amz-*` headers that each operation accepts.
+//!
+//! `s3s` routes a request with an unknown parameter by its method alone, so a new S3 operation would run as `PutObject`,
+//! `DeleteObject` or `DeleteBucket`. `guard.rs` has already checked the values.
+
+use http::{HeaderMap, Uri};
+use s3s::{S3Result, s3_error};
+
+use crate::guard::{Query, UNSUPPORTED};
+
+/// Names are separated by spaces, and `*` ends a prefix. Headers are listed without `x-amz-`.
+type Names = &'static str;
+
+/// Headers that sign, frame or check a request, or that have no effect.
+const COMMON: Names = "api-version checksum-* content-sha256 date decoded-content-length request-payer \
+                       sdk-checksum-algorithm security-token te trailer user-agent";
+/// Headers of a new object. Some clients repeat them in other requests, where they have no effect.
+const OBJECT: Names = "acl meta-* storage-class tagging";
+const COPY: Names = "copy-source copy-source-if-match copy-source-if-none-match copy-source-if-modified-since \
+                     copy-source-if-unmodified-since metadata-directive tagging-directive";
+const LISTING: Names = "continuation-token delimiter encoding-type fetch-owner key-marker list-type marker max-keys \
+                        max-uploads prefix start-after upload-id-marker uploads version-id-marker versions";
+/// Standard headers that would restrict a change, but are not implemented.
+const RESTRICTIONS: [&str; 2] = ["content-range", "if-unmodified-since"];
+
+/// Returns an operation's own parameters and headers.
+fn accepted(operation: &str) -> (Names, &'static [Names]) {
+    match operation {
+        "CreateBucket" => ("", &["object-ownership"]),
+        "ListBuckets" => ("bucket-region continuation-token max-buckets prefix", &[]),
+        "GetBucketLocation" => ("location", &[]),
+        "GetObject" => ("manifest partNumber proof response-* versionId", &[]),
+        "CopyObject" => ("", &[COPY]),
+        // Retention holds in spite of this header.
+        "DeleteObject" => ("versionId", &["bypass-governance-retention"]),
+        "DeleteObjects" => ("delete", &["bypass-governance-retention"]),
+        "ListObjects" | "ListObjectsV2" | "ListObjectVersions" | "ListMultipartUploads" => {
+            (LISTING, &["optional-object-attributes"])
+        }
+        // Clients start a multipart copy with the headers of the copy.
+        "CreateMultipartUpload" => ("uploads", &[COPY]),
+        "UploadPart" => ("partNumber uploadId", &[]),
+        "UploadPartCopy" => ("partNumber uploadId", &[COPY, "copy-source-range"]),
+        "CompleteMultipartUpload" => ("uploadId", &["mp-object-size"]),
+        "AbortMultipartUpload" => ("uploadId", &[]),
+        "ListParts" => ("encoding-type max-parts part-number-marker uploadId", &[]),
+        _ => ("", &[]),
+    }
+}
+
+fn has(names: Names, name: &str) -> bool {
+    names
+        .split_whitespace()
+        .any(|known| known.strip_suffix('*').map_or(known == name, |prefix| name.starts_with(prefix)))
+}
+
+pub(crate) fn check(operation: &str, uri: &Uri, headers: &HeaderMap) -> S3Result {
+    let (parameters, own_headers) = accepted(operation);
+    let is_read = operation == "GetObject" || parameters == LISTING;
+    let unknown = |kind: &str, name: &str| {
+        Err(s3_error!(
+            NotImplemented,
+            "this gateway does not support the {kind} {name:?} in {operation}; nothing was changed"
+        ))
+    };
+    for (name, value) in &Query::parse(uri.query().unwrap_or_default()).0 {
+        // S3 ignores parameters that start with `x-`, and selects an operation by a parameter without a value.
+        if !(has(parameters, name) || has("x-* X-*", name) || is_read && !value.is_empty()) {
+            return unknown("parameter", name);
+        }
+    }
+    for name in headers.keys().map(http::HeaderName::as_str) {
+        let is_accepted = match name.strip_prefix("x-amz-") {
+            // The guard lets these pass only if they turn their feature off.
+            Some(_) if UNSUPPORTED.iter().any(|(prefix, _)| name.starts_with(prefix)) => true,
+            Some(rest) => own_headers.iter().chain(&[COMMON, OBJECT]).any(|names| has(names, rest)),
+            None => is_read || !RESTRICTIONS.contains(&name),
+        };
+        if !is_accepted {
+            return unknown("header", name);
+        }
+    }
+    Ok(())
+}

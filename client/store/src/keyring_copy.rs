@@ -1,0 +1,119 @@
+//! A reader's copy of a bucket's keyring. Only a successor that holds all its keys replaces it; any other copy is set
+//! aside under another name.
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Write};
+use std::path::{Path, PathBuf};
+
+use wmall_base::OutFile;
+use wmall_proto::{BucketName, ErrorCode, RpcError};
+
+use crate::seal::{Keyring, ReaderKey};
+
+/// A keyring's secrets, the oldest first. The oldest identifies its lineage.
+pub(crate) type Secrets = Vec<[u8; 32]>;
+
+pub(crate) fn error(code: ErrorCode, reason: String, hint: impl Into<String>) -> RpcError {
+    RpcError::new(code, reason).hint(hint)
+}
+
+pub(crate) fn unreadable(path: &Path, why: impl std::fmt::Display) -> RpcError {
+    error(
+        ErrorCode::Denied,
+        format!("cannot read {}: {why}", path.display()),
+        "restore the file from a backup",
+    )
+}
+
+/// Reads a file of at most 1 MiB, if it exists.
+pub(crate) fn read_optional(path: &Path) -> Result<Option<Vec<u8>>, RpcError> {
+    let mut bytes = Vec::new();
+    match File::open(path).and_then(|file| io::copy(&mut io::Read::take(file, 1 << 20), &mut bytes)) {
+        Err(why) if why.kind() == ErrorKind::NotFound => Ok(None),
+        read => read.map(|_| Some(bytes)).map_err(|why| unreadable(path, why)),
+    }
+}
+
+/// Says why `next` is no successor of `known`. Secrets are compared only if `key` opens both.
+pub(crate) fn conflict(known: &Keyring, next: &Keyring, key: Option<&ReaderKey>) -> Option<&'static str> {
+    if known == next {
+        return None;
+    }
+    let open = |keyring: &Keyring| keyring.open::<Secrets>(key?);
+    match open(known).zip(open(next)) {
+        _ if known.signer != next.signer => Some("has a keyring of another owner"),
+        Some((known, next)) if known.first().is_some_and(|first| !next.contains(first)) => {
+            Some("has a keyring of another lineage, so it was removed and created again")
+        }
+        _ if known.version > next.version => Some("has an outdated keyring"),
+        Some((known, next)) if known.iter().any(|secret| !next.contains(secret)) => {
+            Some("has a keyring that lacks some keys")
+        }
+        _ => None,
+    }
+}
+
+pub(crate) struct KeyringCopy<'a> {
+    directory: PathBuf,
+    bucket: &'a BucketName,
+}
+
+impl<'a> KeyringCopy<'a> {
+    pub(crate) fn of(identity_dir: &Path, bucket: &'a BucketName) -> Self {
+        Self { directory: identity_dir.join("keyrings"), bucket }
+    }
+
+    pub(crate) fn path(&self) -> PathBuf {
+        self.directory.join(self.bucket.as_str())
+    }
+
+    pub(crate) fn read(&self) -> Result<Option<Keyring>, RpcError> {
+        let parse = |bytes: Vec<u8>| {
+            Keyring::read(&bytes, self.bucket.as_str())
+                .ok_or_else(|| unreadable(&self.path(), "it is not this bucket's keyring"))
+        };
+        read_optional(&self.path())?.map(parse).transpose()
+    }
+
+    /// Excludes other processes with this identity, until the result is dropped.
+    fn lock(&self) -> io::Result<File> {
+        fs::create_dir_all(&self.directory)?;
+        let file = File::options().append(true).create(true).open(self.directory.join(".lock"))?;
+        file.lock().map(|()| file)
+    }
+
+    /// Replaces the copy, unless that would lose a key or go back to an earlier version.
+    pub(crate) fn update(&self, bytes: &[u8], key: &ReaderKey) -> io::Result<()> {
+        let _lock = self.lock()?;
+        let next = Keyring::read(bytes, self.bucket.as_str()).ok_or(ErrorKind::InvalidData)?;
+        match self.read().map_err(io::Error::other)? {
+            Some(known) if conflict(&known, &next, Some(key)).is_some() => return Ok(()),
+            Some(known) if known.open::<Secrets>(key).is_none() => {
+                _ = self.archive(&fs::read(self.path())?)?
+            }
+            _ => {}
+        }
+        write(&self.path(), bytes)
+    }
+
+    /// Saves a keyring under a name that depends on its content, and returns the path.
+    pub(crate) fn archive(&self, bytes: &[u8]) -> io::Result<PathBuf> {
+        let path = self.directory.join(format!("{}~{:.16}", self.bucket, blake3::hash(bytes).to_hex()));
+        fs::create_dir_all(&self.directory)?;
+        write(&path, bytes).map(|()| path)
+    }
+
+    pub(crate) fn set_aside(&self) -> io::Result<Option<PathBuf>> {
+        if !self.path().try_exists()? {
+            return Ok(None);
+        }
+        let _lock = self.lock()?;
+        let kept = self.archive(&fs::read(self.path())?)?;
+        fs::remove_file(self.path()).map(|()| Some(kept))
+    }
+}
+
+fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    let mut out = OutFile::create_over_key(path)?;
+    out.file().write_all(bytes).and_then(|()| out.publish())
+}

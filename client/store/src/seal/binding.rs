@@ -1,0 +1,126 @@
+//! Encrypts the attributes of a sealed object, and binds the object to its name.
+//!
+//! The binding is one more header, with a MAC of the name, the CID and the other attributes. The CID covers every
+//! segment. The content itself does not depend on the name, so equal content is still stored once.
+
+use data_encoding::BASE64_NOPAD;
+use wmall_proto::attributes::{Attributes, Purpose};
+use wmall_proto::{BucketName, ErrorCode, FileId, ObjectName, RpcError, codec};
+
+use super::keys::{ID_BYTES, Key, SealKeys};
+
+/// Not a valid name in HTTP, so no gateway sends or accepts it.
+const HEADER: &str = "wmall binding";
+
+/// An object, or a part of a multipart upload.
+#[derive(Clone, Copy)]
+pub(crate) struct Subject<'a> {
+    pub(crate) bucket: &'a BucketName,
+    pub(crate) name: &'a ObjectName,
+    pub(crate) purpose: Purpose,
+    pub(crate) file: FileId,
+}
+
+impl Subject<'_> {
+    fn mac(&self, key: &Key, stored: &Attributes) -> blake3::Hash {
+        let part = match self.purpose {
+            Purpose::Part(upload, number) => Some((upload, number)),
+            Purpose::Object | Purpose::Completion(_) => None,
+        };
+        let message = codec::encode(&(self.bucket, self.name, part, self.file, stored));
+        blake3::keyed_hash(&blake3::derive_key("wmall 2026 binding v1", &key.secret), &message)
+    }
+}
+
+impl SealKeys {
+    /// Encrypts the ETag and the headers' values. An MD5 or a checksum would let anyone confirm a guess of the content.
+    pub(crate) fn seal_attributes(
+        &self,
+        mut attributes: Attributes,
+        subject: Option<Subject<'_>>,
+    ) -> Result<Attributes, RpcError> {
+        attributes.headers.retain(|(name, _)| name != HEADER);
+        attributes.etag = BASE64_NOPAD.encode(&self.seal(attributes.etag.as_bytes())?);
+        for (_, value) in &mut attributes.headers {
+            *value = self.seal(value)?;
+        }
+        if let Some(subject) = subject.filter(|_| self.binds()) {
+            let mac = subject.mac(self.current()?, &attributes);
+            attributes.headers.push((HEADER.into(), self.seal(mac.as_bytes())?));
+        }
+        Ok(attributes)
+    }
+
+    /// Undoes [`Self::seal_attributes`]. Only a valid binding keeps its header, which then holds the id of its key.
+    pub(crate) fn open_attributes(
+        &self,
+        mut attributes: Attributes,
+        subject: Option<Subject<'_>>,
+    ) -> Result<Attributes, RpcError> {
+        let binding = attributes.headers.extract_if(.., |(name, _)| name == HEADER).last();
+        let bound_by = binding.zip(subject).and_then(|((_, sealed), subject)| {
+            let key = self.find(sealed.get(..ID_BYTES)?).ok()?;
+            (subject.mac(key, &attributes) == self.open(&sealed).ok()?[..]).then_some(key.id)
+        });
+        let etag = BASE64_NOPAD.decode(attributes.etag.as_bytes());
+        let etag =
+            etag.map_err(|_| RpcError::new(ErrorCode::Corrupt, "the object was stored without encryption"))?;
+        attributes.etag = String::from_utf8_lossy(&self.open(&etag)?).into();
+        for (_, value) in &mut attributes.headers {
+            *value = self.open(value)?.into();
+        }
+        attributes.headers.extend(bound_by.map(|id| (HEADER.into(), id.into())));
+        Ok(attributes)
+    }
+
+    /// Returns the keys that may decrypt an object or a part, given the attributes that this client read for it.
+    pub fn for_object(self, attributes: Option<&Attributes>) -> Self {
+        // A removed reader knows earlier keys, so a binding vouches only for content under its own key.
+        let bound = attributes.and_then(|attributes| self.only(attributes.header(HEADER)?).ok());
+        bound.unwrap_or_else(|| self.without_binding())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::keys::{bound_twin, strict_mark};
+    use super::*;
+
+    const SECRET: [u8; 32] = [1; 32];
+
+    #[test]
+    fn bound_content_opens_only_under_its_own_name_and_cid() {
+        let keys = SealKeys::new([bound_twin(&SECRET), SECRET]);
+        let content = keys.seal(b"content").unwrap();
+        let own = Subject {
+            bucket: &"b".parse().unwrap(),
+            name: &"a".parse().unwrap(),
+            purpose: Purpose::Object,
+            file: FileId([1; 32]),
+        };
+        let stored = keys.seal_attributes(Attributes::default(), Some(own)).unwrap();
+        let opens = |stored: &Attributes, subject: Subject<'_>| {
+            let opened = keys.open_attributes(stored.clone(), Some(subject)).unwrap();
+            keys.clone().for_object(Some(&opened)).open(&content).is_ok()
+        };
+        assert!(opens(&stored, own));
+        assert!(!opens(&stored, Subject { name: &"other".parse().unwrap(), ..own }));
+        assert!(!opens(&stored, Subject { file: FileId([2; 32]), ..own }));
+        assert!(!opens(
+            &stored,
+            Subject { purpose: Purpose::Part(wmall_proto::UploadId([0; 16]), 1), ..own }
+        ));
+        for headers in [vec![], vec![(HEADER.into(), vec![]); 2]] {
+            assert!(!opens(&Attributes { headers, ..stored.clone() }, own));
+        }
+    }
+
+    #[test]
+    fn content_of_0_2_0_needs_no_binding_until_the_keyring_is_strict() {
+        let content = SealKeys::new([SECRET]).seal(b"content").unwrap();
+        let opens =
+            |secrets: &[[u8; 32]]| SealKeys::new(secrets.to_vec()).for_object(None).open(&content).is_ok();
+        assert!(opens(&[bound_twin(&SECRET), SECRET]));
+        assert!(!opens(&[bound_twin(&SECRET), SECRET, strict_mark(&SECRET)]));
+    }
+}

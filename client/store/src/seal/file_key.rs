@@ -1,0 +1,98 @@
+//! Shares the key of an age file with further readers, without changing the file.
+
+use std::cell::Cell;
+use std::collections::HashSet;
+
+use age::secrecy::ExposeSecret;
+use age::{DecryptError, Decryptor, Identity};
+use age_core::format::{self, Stanza};
+use wmall_proto::RpcError;
+
+use super::reader::{ReaderId, ReaderKey, decrypt};
+
+type Unwrapped = Option<Result<format::FileKey, DecryptError>>;
+
+/// An identity whose behaviour is a closure.
+struct Unwrap<F>(F);
+
+impl<F: Fn(&Stanza) -> Unwrapped> Identity for Unwrap<F> {
+    fn unwrap_stanza(&self, stanza: &Stanza) -> Unwrapped {
+        (self.0)(stanza)
+    }
+}
+
+fn each_stanza(file: &[u8], visit: impl Fn(&Stanza)) {
+    let visitor = Unwrap(|stanza: &Stanza| {
+        visit(stanza);
+        None
+    });
+    // No stanza matches, so this always fails.
+    let _ = Decryptor::new_buffered(file).map(|file| file.decrypt([&visitor as _].into_iter()));
+}
+
+/// A recipient that adds no stanza, and only learns the key.
+#[derive(Default)]
+struct Capture(Cell<[u8; 16]>);
+
+impl age::Recipient for Capture {
+    fn wrap_file_key(
+        &self,
+        key: &format::FileKey,
+    ) -> Result<(Vec<Stanza>, HashSet<String>), age::EncryptError> {
+        self.0.set(*key.expose_secret());
+        Ok(Default::default())
+    }
+}
+
+/// The key that encrypts the content of one age file.
+pub struct FileKey([u8; 16]);
+
+impl FileKey {
+    /// Like [`ReaderId::encrypt`], and also returns the file's key.
+    ///
+    /// # Errors
+    ///
+    /// As [`ReaderId::encrypt`].
+    pub fn encrypt(readers: &[ReaderId], content: &[u8]) -> Result<(Vec<u8>, Self), RpcError> {
+        let capture = Capture::default();
+        Ok((ReaderId::encrypt_with(readers, Some(&capture), content)?, Self(capture.0.get())))
+    }
+
+    /// Returns the key of a file that is encrypted to `reader`.
+    pub fn of(file: &[u8], reader: &ReaderKey) -> Option<Self> {
+        let identity = reader.identity()?;
+        let found = Cell::new(None);
+        each_stanza(file, |stanza| {
+            if let Some(Ok(key)) = identity.unwrap_stanza(stanza) {
+                found.set(Some(*key.expose_secret()));
+            }
+        });
+        found.get().map(Self)
+    }
+
+    /// Returns how many readers can decrypt a file without a wrapped key.
+    pub fn direct_readers(file: &[u8]) -> usize {
+        let count = Cell::new(0);
+        each_stanza(file, |stanza| count.set(count.get() + usize::from(stanza.tag == "X25519")));
+        count.get()
+    }
+
+    /// Encrypts this key to `readers`.
+    ///
+    /// # Errors
+    ///
+    /// As [`ReaderId::encrypt`].
+    pub fn wrap(&self, readers: &[ReaderId]) -> Result<Vec<u8>, RpcError> {
+        ReaderId::encrypt(readers, &self.0)
+    }
+
+    /// Undoes [`Self::wrap`].
+    pub fn from_wrapped(wrapped: &[u8], reader: &ReaderKey) -> Option<Self> {
+        reader.decrypt(wrapped)?.try_into().ok().map(Self)
+    }
+
+    /// Decrypts the file. Returns `None` if it has another key, or is damaged.
+    pub fn decrypt(&self, file: &[u8]) -> Option<Vec<u8>> {
+        decrypt(&Unwrap(|_: &Stanza| Some(Ok(format::FileKey::new(Box::new(self.0))))), file)
+    }
+}

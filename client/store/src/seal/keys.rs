@@ -1,0 +1,104 @@
+//! The keys of sealed content, and which of them may decrypt an object that has no binding.
+//!
+//! Release 0.2.0 seals with a keyring's last secret, and writes no binding. Each secret is therefore preceded by a
+//! *bound twin*, with which later releases seal. Content under a twin must have a binding, so removing a binding does
+//! not make an object look like one of 0.2.0.
+
+use std::sync::Arc;
+
+use wmall_proto::{ErrorCode, RpcError};
+
+/// Start of the reason of every error in decrypting.
+pub(crate) const UNDECRYPTABLE: &str = "the file cannot be decrypted";
+pub(crate) const ID_BYTES: usize = 8;
+
+pub(super) type KeyId = [u8; ID_BYTES];
+
+pub(crate) fn bound_twin(secret: &[u8; 32]) -> [u8; 32] {
+    blake3::derive_key("wmall 2026 bound key v1", secret)
+}
+
+/// Returns the entry that, after `secret` in a keyring, makes every key require a binding.
+pub(crate) fn strict_mark(secret: &[u8; 32]) -> [u8; 32] {
+    blake3::derive_key("wmall 2026 strict keyring v1", secret)
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct Key {
+    pub(super) id: KeyId,
+    pub(super) secret: [u8; 32],
+    needs_binding: bool,
+}
+
+/// The keys of sealed content. The current one encrypts, and all of them decrypt.
+#[derive(Clone)]
+pub struct SealKeys {
+    keys: Arc<[Key]>,
+    /// Set if the keys are for an object without a valid binding.
+    lacks_binding: bool,
+}
+
+impl SealKeys {
+    /// Creates the set from random secrets, the current one last.
+    pub fn new(secrets: impl IntoIterator<Item = [u8; 32]>) -> Self {
+        let secrets = Vec::from_iter(secrets);
+        let is_strict = secrets.windows(2).any(|pair| pair[1] == strict_mark(&pair[0]));
+        let mut keys = Vec::from_iter(secrets.iter().map(|secret| {
+            let hash = blake3::derive_key("wmall 2026 seal key id v1", secret);
+            Key { id: std::array::from_fn(|at| hash[at]), secret: *secret, needs_binding: is_strict }
+        }));
+        for at in (1..secrets.len()).filter(|at| secrets[at - 1] == bound_twin(&secrets[*at])) {
+            keys.swap(at - 1, at);
+            keys[at].needs_binding = true;
+        }
+        Self { keys: keys.into(), lacks_binding: false }
+    }
+
+    /// Returns the number of keys.
+    pub fn count(&self) -> usize {
+        self.keys.len()
+    }
+
+    /// Returns the ids of the keys, the current one last. Each stored segment starts with the id of its key.
+    pub fn ids(&self) -> Vec<[u8; ID_BYTES]> {
+        self.keys.iter().map(|key| key.id).collect()
+    }
+
+    /// Returns whether readers detect that an object under the current key was swapped or spliced.
+    pub fn binds(&self) -> bool {
+        self.keys.last().is_some_and(|key| key.needs_binding)
+    }
+
+    /// Returns whether readers reject every object that has no binding.
+    pub fn is_strict(&self) -> bool {
+        self.keys.iter().all(|key| key.needs_binding)
+    }
+
+    pub(super) fn without_binding(self) -> Self {
+        Self { lacks_binding: true, ..self }
+    }
+
+    pub(super) fn current(&self) -> Result<&Key, RpcError> {
+        self.keys.last().ok_or_else(|| RpcError::internal("there is no key to seal with"))
+    }
+
+    pub(super) fn find(&self, id: &[u8]) -> Result<&Key, RpcError> {
+        let key = self.keys.iter().find(|key| key.id == id).ok_or_else(|| {
+            RpcError::new(ErrorCode::Denied, format!("{UNDECRYPTABLE} with any key that this client has"))
+                .hint("check the keyring with `wmall seal show`; `wmall get CID` downloads the stored bytes")
+        })?;
+        if key.needs_binding && self.lacks_binding {
+            let reason = format!(
+                "{UNDECRYPTABLE}: nothing shows that a reader stored it under this name, so it may be swapped or spliced"
+            );
+            return Err(RpcError::new(ErrorCode::Corrupt, reason)
+                .hint("`wmall ls --removed` lists earlier versions; `wmall get CID --keys-of BUCKET` skips this check"));
+        }
+        Ok(key)
+    }
+
+    /// Returns only the key with this id.
+    pub(crate) fn only(&self, id: &[u8]) -> Result<Self, RpcError> {
+        Ok(Self { keys: [*self.find(id)?].into(), lacks_binding: self.lacks_binding })
+    }
+}

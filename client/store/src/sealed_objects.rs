@@ -1,0 +1,120 @@
+//! Looks up objects together with the keys that may decrypt them, and moves sealed objects to the current key.
+
+use std::sync::Arc;
+
+use wmall_proto::attributes::{Attributes, Purpose};
+use wmall_proto::rpc::Condition;
+use wmall_proto::rpc::batch::ResolvedObject;
+use wmall_proto::{BucketName, FileId, ObjectName, RpcError};
+
+use crate::bucket_cache::Place;
+use crate::seal::{ID_BYTES, SealKeys, Subject};
+use crate::store::{Client, ClientInner, unexpected};
+use crate::{ClientError, PutOptions, Source};
+
+/// An object that is younger than this may have a key that the cached keyring lacks.
+const RECENT_MS: u64 = 10_000;
+
+/// The keys of a sealed object, or why this client has none.
+type ObjectKeys = Result<Option<SealKeys>, RpcError>;
+
+impl ClientInner {
+    /// Like [`Self::place`], and reads the keyring again if it lacks the key of one of these stored ETags.
+    pub(crate) async fn place_for(&self, bucket: &BucketName, etags: &[&str]) -> Result<Place, RpcError> {
+        let place = self.place(bucket).await?;
+        if etags.iter().any(|etag| place.lacks_key_of(etag)) {
+            self.current_place(bucket).await
+        } else {
+            Ok(place)
+        }
+    }
+
+    /// Looks up an object. A sealed one gets the size of its content, and decrypted attributes.
+    pub(crate) async fn find(
+        self: &Arc<Self>,
+        bucket: &BucketName,
+        name: &ObjectName,
+        with_attributes: bool,
+    ) -> Result<(ResolvedObject, ObjectKeys), RpcError> {
+        self.need_map().await?;
+        let mut place = self.place(bucket).await?;
+        let mut found = self.resolve(bucket, name, with_attributes || place.sealed.is_some()).await?;
+        if found.record.file != found.file.id {
+            return Err(unexpected());
+        }
+        let may_lack_key = match &found.attributes {
+            Some(stored) => place.lacks_key_of(&stored.etag),
+            None => {
+                place.sealed.is_some() && self.map.now_ms().abs_diff(found.record.modified_ms) < RECENT_MS
+            }
+        };
+        if may_lack_key {
+            place = self.current_place(bucket).await?;
+        }
+        place.correct(&mut found.record.size);
+        let subject = Subject { bucket, name, purpose: Purpose::Object, file: found.record.file };
+        let opened = found.attributes.take().map(|stored| place.open(stored, Some(subject))).transpose();
+        let keys = opened.and_then(|attributes| {
+            found.attributes = attributes;
+            Ok(place.keys()?.map(|keys| keys.for_object(found.attributes.as_ref())))
+        });
+        Ok((found, keys))
+    }
+}
+
+impl Client {
+    /// Returns whether the cluster lets clients other than gateways use [`Client::writer`].
+    ///
+    /// # Errors
+    ///
+    /// Only the [common errors](Client#errors).
+    pub async fn supports_attributes(&self) -> Result<bool, ClientError> {
+        Ok(self.status().await?.feature_level >= wmall_proto::release::CLIENT_ATTRIBUTES)
+    }
+
+    /// Returns the [id](SealKeys::ids) of the key that sealed a file.
+    ///
+    /// # Errors
+    ///
+    /// As [`Client::get`].
+    pub async fn key_id(&self, file: FileId) -> Result<[u8; ID_BYTES], ClientError> {
+        self.get(&Source::File(file), None).await?.key_id().await
+    }
+
+    /// Returns the one of `keys` that sealed a file, so that its id can be recomputed from its content.
+    ///
+    /// # Errors
+    ///
+    /// As [`Client::get`].
+    pub async fn sealed_with(&self, keys: SealKeys, file: FileId) -> Result<SealKeys, ClientError> {
+        if keys.count() < 2 {
+            return Ok(keys);
+        }
+        Ok(keys.only(&self.key_id(file).await?).unwrap_or(keys))
+    }
+
+    /// Seals an object again with its bucket's current key, and keeps its attributes. The earlier file stays as a
+    /// replaced version. Requires feature level 7.
+    ///
+    /// # Errors
+    ///
+    /// As [`Client::get`] and [`Client::put`]. `PreconditionFailed` if the object was replaced meanwhile.
+    pub async fn reencrypt(&self, bucket: &BucketName, name: &ObjectName) -> Result<(), ClientError> {
+        let (mut download, mut attributes) = self.get_with_attributes(bucket, name).await?;
+        let old = download.manifest().id();
+        if attributes.etag == Attributes::default_etag(old) {
+            attributes.etag.clear();
+        }
+        let options = PutOptions {
+            object: Some((bucket.clone(), name.clone())),
+            condition: Condition::Match(old),
+            chunk_size: Some(download.manifest().chunk_size()),
+            ..PutOptions::default()
+        };
+        let mut writer = self.writer(options).await?;
+        while let Some(bytes) = download.next().await? {
+            writer.write(&bytes).await?;
+        }
+        writer.finish(Purpose::Object, attributes).await.map(drop)
+    }
+}

@@ -1,0 +1,60 @@
+//! Keeps a devnet's files apart from those of its user, so that neither `up` nor `down` destroys a key.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use crate::error::{DevnetError, at};
+use crate::layout::Layout;
+use crate::state::State;
+
+const ACCOUNTS: &str = "accounts";
+/// Lists the files in [`ACCOUNTS`] that the devnet created.
+const OWN_ACCOUNTS: &str = ".devnet-accounts";
+
+/// Rejects paths that already hold something.
+pub(crate) fn require_unused(paths: impl IntoIterator<Item = PathBuf>) -> Result<(), DevnetError> {
+    let is_used = |path: &PathBuf| {
+        path.is_file() || fs::read_dir(path).is_ok_and(|mut entries| entries.next().is_some())
+    };
+    paths.into_iter().find(is_used).map_or(Ok(()), |used| {
+        Err(DevnetError::Plan(format!(
+            "{} already exists and may hold keys; choose another directory",
+            used.display()
+        )))
+    })
+}
+
+pub(crate) fn check_new(root: &Path) -> Result<(), DevnetError> {
+    require_unused([ACCOUNTS, "genesis", crate::gateway::ENV_FILE].map(|name| root.join(name)))
+}
+
+pub(crate) fn record_accounts(root: &Path) -> Result<(), DevnetError> {
+    let entries = fs::read_dir(root.join(ACCOUNTS)).into_iter().flatten().flatten();
+    let names: String = entries.map(|entry| format!("{}\n", entry.file_name().display())).collect();
+    fs::write(root.join(OWN_ACCOUNTS), names).map_err(at(root))
+}
+
+/// Removes the devnet's files. Nodes and account keys that the user added stay.
+pub(crate) fn remove_files(layout: &Layout, state: &State) -> Result<(), DevnetError> {
+    let root = layout.root();
+    let nodes = state.nodes.iter().map(|node| &node.name);
+    crate::chain::remove_caches(&root.join("genesis"));
+    crate::chain::remove_channels(layout, nodes.clone());
+    let mut own = Vec::from_iter(nodes.map(|name| layout.node(name)).chain([layout.client()]));
+    match fs::read_to_string(root.join(OWN_ACCOUNTS)) {
+        Ok(names) => own.extend(names.lines().map(|name| root.join(ACCOUNTS).join(name))),
+        Err(_) => own.push(root.join(ACCOUNTS)),
+    }
+    let generated =
+        [crate::prometheus::FOLDER, crate::gateway::ENV_FILE, crate::explorer::URL_FILE, OWN_ACCOUNTS];
+    own.extend(
+        ["logs", "ca", "identities", "genesis"].into_iter().chain(generated).map(|name| root.join(name)),
+    );
+    for path in own.iter().filter(|path| path.exists()) {
+        if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) }.map_err(at(path))?;
+    }
+    for emptied in ["nodes", ACCOUNTS] {
+        let _ = fs::remove_dir(root.join(emptied));
+    }
+    Ok(())
+}

@@ -1,0 +1,96 @@
+//! Keeps a restore from reviving access that was withdrawn after the backup.
+//!
+//! Revocations are in the cluster map, so the data nodes still know them. No copy exists of removed access keys or of
+//! buckets that became private, so all keys and public buckets are on hold until an operator has reviewed them.
+
+use wmall_kv::StoreError;
+use wmall_proto::identity::{LONGEST_LIFE_MS, Revocation};
+use wmall_proto::release::GUARDED_RESTORES;
+use wmall_proto::rpc::Response;
+use wmall_proto::topology::{MAX_DISKS, MAX_REVOKED};
+use wmall_proto::{NodeName, Role, Topology};
+
+use crate::context::{Context, Outcome, Refusal};
+use crate::recent::ChangedPart;
+use crate::{State, keys};
+
+fn is_missing(map: &Topology, revocation: &Revocation) -> bool {
+    let found = map.revoked.binary_search_by(|known| known.actor.cmp(&revocation.actor));
+    !found.is_ok_and(|at| map.revoked[at].before >= revocation.before)
+}
+
+impl State {
+    /// Returns whether access keys and public buckets are on hold after a restore.
+    pub fn is_access_held(&self) -> Result<bool, StoreError> {
+        Ok(self.store.get(keys::ACCESS_HELD)?.is_some())
+    }
+
+    /// Returns whether a restore at this feature level puts anything on hold.
+    pub(crate) fn has_access_to_hold(&self, level: u32) -> Result<bool, StoreError> {
+        let has = |prefix| self.store.scan(prefix, None, 1).map(|found| !found.is_empty());
+        Ok(level >= GUARDED_RESTORES && (has(keys::ACCESS_KEYS)? || has(keys::PUBLIC)?))
+    }
+
+    /// Returns those of a data node's revocations that the metadata lacks.
+    pub fn missing_revocations(&self, revoked: Vec<Revocation>) -> Vec<Revocation> {
+        let map = self.topology();
+        revoked.into_iter().filter(|revocation| is_missing(&map, revocation)).take(MAX_REVOKED).collect()
+    }
+}
+
+impl Context<'_> {
+    pub(crate) fn allow_access(&mut self) -> Outcome {
+        self.txn.remove(keys::ACCESS_HELD.to_vec());
+        Ok(Response::Done)
+    }
+
+    /// Applies the revocations that a second data node confirms, because a single one may lie.
+    pub(crate) fn merge_revocations(&mut self, node: &NodeName, revoked: &Vec<Revocation>) -> Outcome {
+        if !self.derived.counters.deletion_held {
+            return Ok(Response::Done);
+        }
+        let own = keys::witness(node);
+        let mut confirmed = std::collections::BTreeSet::new();
+        for other in self.txn.first_under(keys::WITNESSES, MAX_DISKS)?.iter().filter(|key| **key != own) {
+            let reported: Vec<Revocation> = self.txn.get(other)?.unwrap_or_default();
+            confirmed.extend(reported.into_iter().map(|one| (one.actor, one.before)));
+        }
+        let is_alone = self.derived.topology.nodes.len() < 2;
+        for revocation in
+            revoked.iter().filter(|one| is_alone || confirmed.contains(&(one.actor.clone(), one.before)))
+        {
+            self.adopt_revocation(revocation)?;
+        }
+        self.txn.put(own, revoked);
+        Ok(Response::Done)
+    }
+
+    /// Applies a revocation from an earlier incarnation of the metadata.
+    pub(crate) fn adopt_revocation(&mut self, revocation: &Revocation) -> Result<(), Refusal> {
+        let actor = &revocation.actor;
+        let map = &self.derived.topology;
+        let is_void = match actor.role {
+            Role::Metadata => map.members.iter().any(|member| member.name == actor.name),
+            _ => revocation.at_ms.saturating_add(LONGEST_LIFE_MS) < self.now_ms,
+        };
+        if is_void || !is_missing(map, revocation) || map.revoked.len() >= MAX_REVOKED {
+            return Ok(());
+        }
+        if matches!(actor.role, Role::Client | Role::Validator) {
+            self.remove_keys_of(&actor.name)?;
+        }
+        self.void_grants()?;
+        self.append_audit_record(None, format!("node revoke {actor}, as the data nodes recorded"), None);
+        let revoked = &mut self.change_topology(ChangedPart::Rest).revoked;
+        revoked.retain(|known| known.actor != *actor);
+        revoked.insert(revoked.partition_point(|known| known.actor < *actor), revocation.clone());
+        self.txn.put(keys::revoked(actor), revocation);
+        Ok(())
+    }
+
+    /// Removes every key with this prefix.
+    pub(crate) fn remove_under(&mut self, prefix: &[u8]) -> Result<(), StoreError> {
+        self.txn.first_under(prefix, usize::MAX)?.into_iter().for_each(|key| self.txn.remove(key));
+        Ok(())
+    }
+}

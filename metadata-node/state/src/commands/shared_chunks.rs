@@ -1,0 +1,55 @@
+//! Finds the bytes that a replaced version shares with its successor, so that a growing file is charged once.
+//!
+//! The successor pays for those bytes. It expires later than the version that it replaced, unless the bucket's
+//! administrator intervenes, who could also raise the quota.
+
+use wmall_kv::StoreError;
+use wmall_proto::ChunkId;
+use wmall_proto::chunk::MAX_CHUNKS_PER_COMMIT;
+use wmall_proto::file::ObjectRecord;
+use wmall_proto::release::SHARED_VERSIONS;
+
+use crate::command::FileCommit;
+use crate::context::{Context, Refusal};
+use crate::keys;
+
+/// Maximum number of chunk lists that one commit compares.
+const MAX_LISTS: usize = 64;
+
+impl Context<'_> {
+    /// Returns the size of the full chunks that a file has at the same positions as the object that it replaces. The
+    /// file consists of the chunk lists `parts`, followed by `rest`.
+    pub(crate) fn shared_with_replaced(
+        &self,
+        file: &FileCommit,
+        parts: &[u64],
+        rest: &[ChunkId],
+    ) -> Result<u64, Refusal> {
+        let place = file.object.as_ref().filter(|_| self.derived.counters.feature_level >= SHARED_VERSIONS);
+        let Some((bucket, name)) = place else { return Ok(0) };
+        let old = self.txn.get::<ObjectRecord>(&keys::object(bucket, name))?;
+        let Some(old) = old.filter(|old| old.file != file.id) else { return Ok(0) };
+        let (stored, _) = self.file(&old.file)?;
+        if stored.record.chunk_size != file.chunk_size {
+            return Ok(0);
+        }
+        let list =
+            |number: &u64| self.txn.get::<Vec<ChunkId>>(&keys::list(*number)).map(Option::unwrap_or_default);
+        let full = (old.size.min(file.size) / u64::from(file.chunk_size)) as usize;
+        let mut shared = 0;
+        for (at, number) in
+            stored.lists.iter().enumerate().take(full.div_ceil(MAX_CHUNKS_PER_COMMIT).min(MAX_LISTS))
+        {
+            let new = parts.get(at).map_or_else(|| Ok(rest.to_vec()), list)?;
+            let count = MAX_CHUNKS_PER_COMMIT.min(full - at * MAX_CHUNKS_PER_COMMIT);
+            shared +=
+                list(number)?.into_iter().zip(new).take(count).filter(|(old, new)| old == new).count() as u64;
+        }
+        Ok(shared * u64::from(file.chunk_size))
+    }
+
+    /// Returns the bytes for which the noncurrent version under `key` is not charged.
+    pub(crate) fn shared_bytes(&self, key: &[u8]) -> Result<u64, StoreError> {
+        Ok(self.txn.get(&keys::shared_bytes(key))?.unwrap_or(0))
+    }
+}
