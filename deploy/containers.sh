@@ -15,8 +15,13 @@ clean() {
   if [ $status != 0 ]; then compose logs --tail=20 || true; fi
   compose --profile chain --profile gateway down --timeout 5 >/dev/null 2>&1 || true
   podman rm --force --time 1 wmall-machine >/dev/null 2>&1 || true
-  if [ -n "$service" ]; then kill "$service" || true; fi
-  rm -rf "$work"
+  if [ -n "$service" ] && kill "$service"; then wait "$service" || true; fi
+  # Podman cleans up after a container in the background, and mounts its storage while it does.
+  for _ in $(seq 30); do
+    findmnt -rno TARGET | grep "^$work/" | sort -r | xargs -r umount --lazy || true
+    if rm -rf "$work"; then break; fi
+    sleep 1
+  done
   exit $status
 }
 trap clean EXIT

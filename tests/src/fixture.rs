@@ -47,7 +47,10 @@ pub fn files_below(directory: &Path) -> Vec<PathBuf> {
 fn reissue(root: &Path) {
     let cluster = Identity::load(&root.join("net/identities/admin")).unwrap().cluster();
     let authority = root.join("net/ca");
-    fs::remove_file(authority.join("ca.key")).unwrap();
+    for key in files_below(&authority).iter().filter(|path| path.extension().is_some_and(|end| end == "key"))
+    {
+        fs::remove_file(key).unwrap();
+    }
     let issuer = create_authority(&authority, cluster).unwrap();
     for certificate in files_below(root).iter().filter(|path| path.ends_with("cert.pem")) {
         let directory = certificate.parent().unwrap();

@@ -32,6 +32,8 @@ impl PrivateRecords<'_> {
         let audience = self.audience().await?;
         let mut missing = BTreeSet::new();
         let mut authors = BTreeSet::new();
+        // One record that cannot be changed must not keep a removed member in the others.
+        let mut outcome = Ok(());
         let mut after = None;
         loop {
             let page = self.chain.private_records(&self.collection, after).await?;
@@ -41,10 +43,11 @@ impl PrivateRecords<'_> {
                 // The list is not proven.
                 let record = self.record(&listed.id).await?;
                 if record.purged_ms.is_some() {
-                    self.delete(&record.id).await?;
+                    outcome = outcome.and(self.delete(&record.id).await);
                 } else if let Some(opened) = if_readable(self.read_file(&record.id).await)? {
                     let condition = Condition::Match(opened.id);
-                    self.pass_on(&record.id, opened, &audience, Regrant::Added, condition).await?;
+                    outcome = outcome
+                        .and(self.pass_on(&record.id, opened, &audience, Regrant::Added, condition).await);
                 } else {
                     missing.insert(record.id);
                     authors.insert(record.author);
@@ -71,9 +74,10 @@ impl PrivateRecords<'_> {
                 .filter_map(|author| self.commitment(author, &opened))
                 .find(|id| missing.remove(id));
             if let Some(id) = found {
-                self.pass_on(&id, opened, &audience, Regrant::Removed, Condition::None).await?;
+                outcome = outcome
+                    .and(self.pass_on(&id, opened, &audience, Regrant::Removed, Condition::None).await);
             }
         }
-        Ok(missing.into_iter().collect())
+        outcome.map(|()| missing.into_iter().collect())
     }
 }

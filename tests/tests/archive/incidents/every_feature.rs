@@ -37,7 +37,7 @@ impl Site {
 
     fn up() -> Self {
         let options = "--data 3 --scheme 3x --scheme rs:2+1 --pgs 16 --merchants 1 --channels 1 --gateway";
-        let net = Net::up(2, &Vec::from_iter(options.split(' ')));
+        let net = Net::up(3, &Vec::from_iter(options.split(' ')));
         net.cluster.write("file", CONTENT.as_bytes());
         let mut site = Self { s3: S3::of(&net.cluster, "gateway-1"), net, records: Vec::new() };
         for command in [

@@ -299,7 +299,7 @@ async fn rebuild(
             ("missing", format!("{} chunks with too few pieces to read", r.chunks_without_piece)),
             ("incomplete", format!("{} manifests from which no file could be recovered", r.incomplete.len())),
         ];
-        rows.map(|(what, text)| format!("{what:<12}{text}")).join("\n")
+        rows.map(|(what, text)| format!("{what:<13}{text}")).join("\n")
     })
 }
 

@@ -44,7 +44,11 @@ pub(crate) async fn rm(context: &Context, args: RmArgs) -> Result<(), Failure> {
         let remote = Remote::parse(&source)?;
         let what = format!("This permanently deletes every removed version under {source}.");
         consent::explicit(yes || dry_run, &what, "add --yes").await?;
-        return tree::removed(context, remote, Removed::Purge, dry_run).await;
+        tree::removed(context, remote, Removed::Purge, dry_run).await?;
+        if !dry_run {
+            context.confirm("these versions are purged, and cannot be restored");
+        }
+        return Ok(());
     }
     if recursive {
         let remote = Remote::parse(&source)?;

@@ -208,7 +208,8 @@ impl Session {
             failed += 1;
         };
         let count = self.records().await?.regrant(why, report).await?;
-        context.confirm(format!("changed the members, and passed on the keys of {count} records"));
+        let change = if is_member { "can now" } else { "can no longer" };
+        context.confirm(format!("{} {change} read {count} records", account.address()));
         if why == Regrant::Added {
             context.confirm("note: a member that runs release 0.2.0 needs --rewrite");
         }
@@ -223,7 +224,10 @@ impl Session {
     }
 
     async fn recover(&self, context: &Context, candidates: &[FileId]) -> Result<(), Failure> {
-        let missing = self.records().await?.recover(candidates).await?;
+        let missing =
+            self.records().await?.recover(candidates).await.inspect_err(|_| {
+                eprintln!("some records may not be recovered or purged yet; run this again")
+            })?;
         missing.iter().for_each(|id| eprintln!("record {} was not found", Hex(*id)));
         if !missing.is_empty() {
             return Err(Failure::check("not_found", format!("records that cannot be read: {}", missing.len()))

@@ -124,7 +124,7 @@ impl Job {
                 return Err(Failure::refused(format!(
                     "the source lacks the file {marker:?}, so nothing was changed"
                 ))
-                .hint("check the path or prefix, and that the disk is mounted"));
+                .hint("--require is relative to the source; check both, and that the disk is mounted"));
             }
         }
         Ok(())

@@ -216,7 +216,7 @@ async fn pass(
     job.check_markers(direction).await?;
     // New files are copied even if too many would be removed.
     let within_limit = delete.map_or(Ok(()), |limit| planned.check(limit));
-    let removals = if within_limit.is_ok() { planned } else { Removals::default() };
+    let removals = if within_limit.is_ok() || job.dry_run { planned } else { Removals::default() };
     let mut counting = tokio::task::JoinSet::new();
     if workers.report.shows_progress() {
         counting.spawn(count(job.clone(), workers.report.clone(), direction));

@@ -32,7 +32,7 @@ pub(crate) struct SyncArgs {
     /// Remove nothing if --delete would remove more than N files, or N% of them. [default: half, or 10 files]
     #[arg(long, value_parser = Limit::parse, value_name = "N|N%", requires = "delete")]
     max_delete: Option<Limit>,
-    /// Change nothing unless SOURCE has this file, which shows that its disk is mounted. Repeatable.
+    /// Change nothing unless this file, relative to SOURCE, exists and so shows that its disk is mounted. Repeatable.
     #[arg(long = "require", value_name = "FILE")]
     markers: Vec<String>,
     /// Upload only files that have not changed for this long. [default: 10m with --watch under retention, or 0s]
@@ -75,6 +75,13 @@ pub(crate) async fn sync(context: &Context, args: SyncArgs) -> Result<(), Failur
     let options = PutOptions { chunk_size, ack: args.ack.into(), ..PutOptions::default() };
     let mut job = upload_job(context, directory, remote, options).await?;
     (job.filter, job.dry_run, job.matches) = (args.filter, args.dry_run, args.watch.then(Matches::default));
+    if args.purge_grown && !args.dry_run {
+        // An empty purge checks the scope.
+        let allowed = job.client.purge(job.remote.bucket.clone(), Vec::new()).await;
+        allowed.map_err(|error| {
+            Failure::from(error).hint("--purge-grown needs the admin scope; nothing was copied")
+        })?;
+    }
     job.markers = args.markers;
     job.min_age = args.min_age;
     job.purges_grown = args.purge_grown;
