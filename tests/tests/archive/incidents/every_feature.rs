@@ -176,7 +176,9 @@ fn every_feature_survives_each_recovery() {
     wait_until("the level is raised", LONG, || site.attempt("upgrade finalize").is_ok());
     site.run("user grants on");
     for bucket in buckets.as_array().unwrap() {
-        site.run(&format!("bucket create {}", bucket["name"].as_str().unwrap()));
+        let name = bucket["name"].as_str().unwrap().parse().unwrap();
+        let retention = if wmall_archive::is_long_bucket(&name) { " --retain forever" } else { "" };
+        site.run(&format!("bucket create {name}{retention}"));
     }
     for user in users.as_array().unwrap() {
         let scopes = Vec::from_iter(user["scopes"].as_array().unwrap().iter().filter_map(Value::as_str));
