@@ -20,7 +20,7 @@ HELM    := 4.2.0
 KUBE    := 1.34
 WEED    := 4.18
 GARAGE  := 2.2.0
-PEERS   := $(if $(filter peers batches gateway,$(BENCH)),peers)
+PEERS   := $(if $(filter peers batches gateway wan,$(BENCH)),peers)
 # Prebuilt tools, for this checkout only.
 TOOLS   := $(CURDIR)/target/tools
 # Directory of input files for `make test-real`.
@@ -142,7 +142,7 @@ bench: tools $(PEERS) ## Run benchmarks and their baselines; results are in docs
 	$(CARGO) build --release -p wmall-cli
 	$(if $(filter older,$(BENCH)),test -x $(OLD_BIN) || PROFILE=release ./tests/older.sh $(OLD))
 	PATH="$(TOOLS)/peers/bin:$$PATH" WMALL_BIN=$(RELEASE) WMALL_OLD_BIN=$(OLD_BIN) \
-	  $(CARGO) run --release -p wmall-benches $(if $(filter peers batches gateway ranges state,$(BENCH)),--features peers) -- $(BENCH)
+	  $(CARGO) run --release -p wmall-benches $(if $(filter peers batches gateway ranges state wan,$(BENCH)),--features peers) -- $(BENCH)
 
 bench-chain: ## Run all ledger and archive benchmarks at all sizes (about 40 minutes, 11 GiB of memory)
 	for name in ledger transfers points equity mall privacy explorer opaque state archive recovery snapshots; do $(MAKE) bench BENCH=$$name; done

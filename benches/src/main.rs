@@ -130,7 +130,7 @@ fn main() -> Result<()> {
     if which.wants("equity") {
         equity::run(&mut report)?;
     }
-    let needs_peers = ["peers", "batches", "gateway", "ranges"].iter().any(|name| which.is(name));
+    let needs_peers = ["peers", "batches", "gateway", "ranges", "wan"].iter().any(|name| which.is(name));
     anyhow::ensure!(
         cfg!(feature = "peers") || !needs_peers,
         "this build has no clients for other storage systems; run it with `make bench`"
@@ -138,6 +138,8 @@ fn main() -> Result<()> {
     #[cfg(feature = "peers")]
     if which.is("peers") {
         runtime.block_on(peers::run(folder.path(), &mut report))?;
+    } else if which.is("wan") {
+        peers::wan::run(folder.path(), &mut report)?;
     } else if which.is("gateway") {
         runtime.block_on(peers::gateway::compare(folder.path(), Path::new(&binary), &mut report))?;
     } else if which.is("ranges") {
@@ -177,6 +179,7 @@ fn main() -> Result<()> {
         "older",
         "gateway",
         "ranges",
+        "wan",
     ]
     .iter()
     .any(|alone| which.is(alone))

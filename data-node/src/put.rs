@@ -10,7 +10,7 @@
 mod batch;
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use wmall_manifest::{PartHasher, Stripe};
@@ -20,6 +20,7 @@ use wmall_proto::receipt::SignedReceipt;
 use wmall_proto::rpc::{Ack, MetadataRequest, PutOutcome, PutRequest, Response};
 use wmall_proto::{ErrorCode, PgRow, Role, RpcError, Scheme};
 use wmall_traces::Frame;
+use wmall_transport::progress;
 use wmall_transport::{Body, Endpoint, Holder, Members, check_length};
 
 use crate::disk::{DiskStore, Look, PieceHeader, PieceState};
@@ -27,12 +28,12 @@ use crate::relay::Relays;
 use crate::room::{IntakeRoom, POLL_INTERVAL, PutReservation, STEP};
 use crate::topology_cache::{TopologyCache, TopologyView};
 
-/// Timeout for receiving the bytes of a chunk.
+/// How long receiving a chunk may make no progress.
 const RECEIVE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Handler of put requests.
 pub(crate) struct PutHandler {
-    endpoint: Endpoint,
+    pub(crate) endpoint: Endpoint,
     map: Arc<TopologyCache>,
     disks: Arc<Vec<Arc<DiskStore>>>,
     metadata: Arc<Members>,
@@ -65,7 +66,6 @@ impl PutHandler {
     ) -> Result<PutOutcome, RpcError> {
         let from = holder.role;
         check_sender(from, &request)?;
-        let begun = Instant::now();
         self.map.check_level(from)?;
         let known = self.map_for(std::slice::from_ref(&request)).await?;
         let (row, scheme) = placement(&known, &request)?;
@@ -75,7 +75,7 @@ impl PutHandler {
         let pieces = if cuts { scheme.stored_bytes(u64::from(request.length)) } else { 0 };
         let room = if from == Role::Data { &self.relay_room } else { &self.room };
         let berth = room.begin(holder, u64::from(request.length) + pieces).await?;
-        let mut relays = Relays::new(self.endpoint.clone(), berth.clone(), begun);
+        let mut relays = Relays::new(self.endpoint.clone(), berth.clone());
         let (shard, parts, crc) = if cuts {
             let chunk = receive(&request, body, &relays, &berth).await?;
             berth.reach(u64::from(request.length) + pieces).await;
@@ -250,7 +250,7 @@ async fn receive(
         }
     });
     let late = |_| RpcError::new(ErrorCode::Timeout, "timed out receiving the chunk");
-    let parts = tokio::time::timeout(RECEIVE_TIMEOUT, receiving).await.map_err(late)??;
+    let parts = progress::timeout(RECEIVE_TIMEOUT, receiving).await.map_err(late)??;
     let digest = request.shard.map_or(request.chunk.0, |s| s.digest);
     if hasher.finish() != digest {
         return Err(hash_mismatch());
@@ -381,6 +381,8 @@ async fn write(
 
 #[cfg(test)]
 mod tests {
+    use std::time::Instant;
+
     use super::*;
     use crate::config::DiskConfig;
     use crate::disk::Superblock;

@@ -7,7 +7,7 @@
 //! for the local disk time out after [`RELAY_TIMEOUT`].
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::mpsc;
@@ -17,22 +17,16 @@ use wmall_proto::chunk::Shard;
 use wmall_proto::receipt::SignedReceipt;
 use wmall_proto::rpc::{DataRequest, PutRequest, Response, SlotFailure};
 use wmall_proto::{ErrorCode, PgRow, RpcError};
+use wmall_transport::progress::{self, Progress};
 use wmall_transport::{Endpoint, Target};
 
 use crate::room::PutReservation;
 use crate::topology_cache::TopologyView;
 
-/// Timeout for a put and its relays, measured from the start of the put. Shorter than the client's timeout.
-const RELAY_TIMEOUT: Duration = Duration::from_secs(10);
-/// Minimum timeout of a relay, however late it starts.
-const LEAST_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long to wait for the remaining slots once a quorum has returned receipts.
+/// How long a relay may make no progress. Shorter than the client's timeout.
+pub(crate) const RELAY_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long the remaining slots may make no progress once a quorum has returned receipts.
 pub(crate) const STRAGGLER_GRACE: Duration = Duration::from_millis(300);
-
-/// Returns the timeout for a relay or local write of a put that started at `begun`.
-pub(crate) fn time_left(begun: Instant) -> Duration {
-    RELAY_TIMEOUT.saturating_sub(begun.elapsed()).max(LEAST_TIMEOUT)
-}
 
 pub(crate) fn local_timeout() -> RpcError {
     RpcError::new(ErrorCode::Timeout, "timed out writing to the primary's local disk")
@@ -43,7 +37,9 @@ pub(crate) struct Relays {
     endpoint: Endpoint,
     /// The put's memory reservation, which every relay holds until it finishes.
     room: Arc<PutReservation>,
-    begun: Instant,
+    /// The time that the most distant relay needs in addition.
+    allowance: Duration,
+    progress: Progress,
     feeds: Vec<Feed>,
     running: JoinSet<(u8, Result<SignedReceipt, RpcError>)>,
     failures: Vec<SlotFailure>,
@@ -56,8 +52,16 @@ struct Feed {
 }
 
 impl Relays {
-    pub(crate) fn new(endpoint: Endpoint, room: Arc<PutReservation>, begun: Instant) -> Self {
-        Self { endpoint, room, begun, feeds: Vec::new(), running: JoinSet::new(), failures: Vec::new() }
+    pub(crate) fn new(endpoint: Endpoint, room: Arc<PutReservation>) -> Self {
+        Self {
+            endpoint,
+            room,
+            allowance: Duration::ZERO,
+            progress: Progress::default(),
+            feeds: Vec::new(),
+            running: JoinSet::new(),
+            failures: Vec::new(),
+        }
     }
 
     /// Starts a relay for each slot that the request names. Each sends `length` bytes: the whole chunk, or
@@ -87,12 +91,9 @@ impl Relays {
     fn spawn(&mut self, target: Target, relayed: PutRequest) {
         let (slot, endpoint, room) = (relayed.slot, self.endpoint.clone(), self.room.clone());
         let (parts, queue) = mpsc::unbounded_channel::<Bytes>();
-        let timeout = time_left(self.begun);
-        let relaying = async move {
-            let _room = room;
-            (slot, relay(&endpoint, &target, relayed, queue, timeout).await)
-        };
-        self.running.spawn(relaying.in_current_span());
+        self.allowance = self.allowance.max(endpoint.allowance([&target]));
+        let relaying = async move { (slot, room.track(relay(&endpoint, &target, relayed, queue)).await) };
+        self.running.spawn(progress::inherit(self.progress.track(relaying)).in_current_span());
         self.feeds.push(Feed { slot, parts });
     }
 
@@ -102,10 +103,13 @@ impl Relays {
         slot: u8,
         writing: impl Future<Output = Result<SignedReceipt, RpcError>> + Send + 'static,
     ) {
-        let (room, timeout) = (self.room.clone(), time_left(self.begun));
+        let room = self.room.clone();
         let writing = async move {
             let _room = room;
-            (slot, tokio::time::timeout(timeout, writing).await.unwrap_or_else(|_| Err(local_timeout())))
+            (
+                slot,
+                tokio::time::timeout(RELAY_TIMEOUT, writing).await.unwrap_or_else(|_| Err(local_timeout())),
+            )
         };
         self.running.spawn(writing.instrument(wmall_traces::step("write and sync")).in_current_span());
     }
@@ -132,13 +136,11 @@ impl Relays {
     /// Collects receipts and failures until all slots have finished, or until `wanted` receipts have arrived
     /// and the grace period for the rest has expired.
     pub(crate) async fn receipts(mut self, wanted: usize) -> (Vec<SignedReceipt>, Vec<SlotFailure>) {
-        let (mut receipts, mut last) = (Vec::new(), None);
+        let mut receipts = Vec::new();
         loop {
             let next = self.running.join_next();
             let joined = if receipts.len() >= wanted {
-                // All remaining slots share one deadline.
-                let last = *last.get_or_insert_with(|| tokio::time::Instant::now() + STRAGGLER_GRACE);
-                match tokio::time::timeout_at(last, next).await {
+                match self.progress.timeout(STRAGGLER_GRACE + self.allowance, next).await {
                     Ok(joined) => joined,
                     // Late writes continue in the background. Their slots get repair tickets, and backfill
                     // then finds the pieces already stored.
@@ -165,10 +167,9 @@ async fn relay(
     target: &Target,
     relayed: PutRequest,
     mut queue: mpsc::UnboundedReceiver<Bytes>,
-    timeout: Duration,
 ) -> Result<SignedReceipt, RpcError> {
     let length = relayed.length as usize;
-    let mut call = endpoint.open(target, &DataRequest::Put(relayed).into(), timeout).await?;
+    let mut call = endpoint.open(target, &DataRequest::Put(relayed).into(), RELAY_TIMEOUT).await?;
     let mut sent = 0;
     while let Some(part) = queue.recv().await {
         sent += part.len();

@@ -24,6 +24,7 @@ use std::time::{Duration, Instant};
 use wmall_proto::share::Bounds;
 use wmall_proto::{ErrorCode, RpcError};
 use wmall_traces::Frame;
+use wmall_transport::progress::Progress;
 use wmall_transport::{Holder, Reservation, Room};
 
 const MIB: u64 = 1 << 20;
@@ -38,8 +39,10 @@ const RELAYED: u64 = 4 * ANNOUNCED;
 const ARRIVED: Bounds = Bounds { room: 48 * MIB, most: 48 * MIB, kept: 8 * MIB, first: 8 * MIB, reserve: 0 };
 /// Bytes of memory reserved at a time.
 pub(crate) const STEP: usize = 256 << 10;
-/// How long a put waits for its principal's other puts to free up announced bytes.
+/// How long a put waits for its principal's other puts to free up announced bytes: while no relay makes progress,
+/// and in total.
 const ROOM_TIMEOUT: Duration = Duration::from_secs(5);
+const LONGEST_WAIT: Duration = Duration::from_secs(600);
 /// Minimum rate, in bytes per second, that a sender must sustain while other principals wait.
 const MIN_BYTES_PER_SECOND: u64 = 256 << 10;
 /// Grace period at the start of a put, during which its rate is not checked.
@@ -73,6 +76,8 @@ pub(crate) struct IntakeRoom {
     relayed: bool,
     arrived: Room<Holder>,
     queue: Mutex<Queue>,
+    /// Progress of the relays, which free memory when they finish.
+    relays: Progress,
 }
 
 /// One put's reservation in the memory budget, released on drop.
@@ -99,7 +104,14 @@ impl IntakeRoom {
     fn new(most_announced: u64, relayed: bool) -> Arc<Self> {
         let announced = Bounds { room: u64::MAX, most: most_announced, kept: 0, first: 0, reserve: 0 };
         let (announced, arrived) = (Room::new(announced), Room::new(ARRIVED));
-        Arc::new(Self { announced, most_announced, relayed, arrived, queue: Mutex::default() })
+        Arc::new(Self {
+            announced,
+            most_announced,
+            relayed,
+            arrived,
+            queue: Mutex::default(),
+            relays: Progress::default(),
+        })
     }
 
     fn queue(&self) -> MutexGuard<'_, Queue> {
@@ -118,12 +130,13 @@ impl IntakeRoom {
     ) -> Result<Arc<PutReservation>, RpcError> {
         // A put that exceeds the limit by itself takes the principal's whole allowance.
         let bytes = bytes.min(self.most_announced);
-        let announced = self.announced.take(holder.clone(), false, bytes, ROOM_TIMEOUT).await;
-        let busy = |_| {
+        let taking = self.relays.share(self.announced.take(holder.clone(), false, bytes, LONGEST_WAIT));
+        let announced = self.relays.timeout(ROOM_TIMEOUT, taking).await.ok().and_then(Result::ok);
+        let busy = || {
             let reason = format!("{holder} has too many puts in flight on this data node");
             RpcError::new(ErrorCode::Busy, reason).hint("send fewer chunks concurrently, and try again")
         };
-        let (_announced, arrived) = (announced.map_err(busy)?, self.arrived.place(holder.clone(), false));
+        let (_announced, arrived) = (announced.ok_or_else(busy)?, self.arrived.place(holder.clone(), false));
         let mut queue = self.queue();
         let number = queue.next;
         queue.next += 1;
@@ -136,6 +149,11 @@ impl IntakeRoom {
 }
 
 impl PutReservation {
+    /// Runs a relay of this put. Puts that wait for memory do not time out while it makes progress.
+    pub(crate) fn track<F: Future>(&self, relay: F) -> impl Future<Output = F::Output> + use<F> {
+        self.room.relays.track(relay)
+    }
+
     /// Grows the reservation to `bytes` in total, waiting for other puts to finish if the budget is
     /// exhausted.
     pub(crate) async fn reach(&self, bytes: u64) {
@@ -144,7 +162,7 @@ impl PutReservation {
             return;
         }
         let (_waiting, since) = (Waiting::new(self), Instant::now());
-        self.wait_for(more).await;
+        self.room.relays.share(self.wait_for(more)).await;
         self.waited_ms.fetch_add(since.elapsed().as_millis() as u64, Ordering::Relaxed);
     }
 

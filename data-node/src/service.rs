@@ -107,12 +107,14 @@ impl Service {
             }
             DataRequest::ReadLeaf(read) => self.read_leaf(&holder, read).await,
             DataRequest::PutBatch(puts) => {
-                self.puts.put_batch(&holder, puts, &mut body).await.map(Response::PutBatch)
+                replier.reporting(self.puts.put_batch(&holder, puts, &mut body)).await.map(Response::PutBatch)
             }
             DataRequest::ClaimPiece(put) => {
                 self.puts.claim(holder.role, put, turn(&self.rooms.checks, &holder)).await.map(Response::Put)
             }
-            DataRequest::Put(put) => self.puts.put(&holder, put, &mut body).await.map(Response::Put),
+            DataRequest::Put(put) => {
+                replier.reporting(self.puts.put(&holder, put, &mut body)).await.map(Response::Put)
+            }
             DataRequest::Attest(AttestRequest { disk, slot, pool, chunk, nonce }) => {
                 self.attest(&peer.node, PoolChunk { pool, chunk }, (disk, slot), nonce)
             }
@@ -299,6 +301,10 @@ impl Handler for Service {
                 let topology = (map.topology.version > known).then(|| map.encoded());
                 let reply = TopologyReply { topology, suspects: None, now_ms: self.puts.now_ms() };
                 replier.send(Ok(Response::Topology(reply))).await;
+                true
+            }
+            Call::Other(MetadataRequest::Probe(nodes)) => {
+                replier.send(Ok(Response::Probed(self.puts.endpoint.probe(nodes).await))).await;
                 true
             }
             Call::Other(MetadataRequest::Report) => {

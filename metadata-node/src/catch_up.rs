@@ -12,6 +12,7 @@ use std::time::Duration;
 use wmall_proto::MetadataAddress;
 use wmall_proto::rpc::{MetadataRequest, Response};
 use wmall_proto::{ErrorCode, RpcError};
+use wmall_transport::progress;
 use wmall_transport::{Endpoint, Members};
 
 use crate::raft::SnapshotFolder;
@@ -74,7 +75,7 @@ async fn fetch_once(members: &Members, snapshots: &SnapshotFolder) -> Result<(),
         Ok::<_, RpcError>(())
     };
     let late = |_| RpcError::new(ErrorCode::Timeout, "timed out while downloading the snapshot");
-    tokio::time::timeout(DOWNLOAD_TIMEOUT, receiving).await.map_err(late)??;
+    progress::timeout(DOWNLOAD_TIMEOUT, receiving).await.map_err(late)??;
     if received != length {
         let reason = format!("the snapshot download ended after {received} of {length} bytes");
         return Err(RpcError::new(ErrorCode::Unreachable, reason));

@@ -69,14 +69,15 @@ impl Members {
         let late = |_| {
             RpcError::new(
                 ErrorCode::Timeout,
-                format!("the membership change did not complete within {CATCH_UP:?}"),
+                format!("the membership change made no progress for {CATCH_UP:?}"),
             )
             .hint(
                 "check that the new member is running, reachable and configured with `join = true`, \
                      then retry",
             )
         };
-        tokio::time::timeout(CATCH_UP, changing).await.map_err(late)?
+        let replication = &self.peers.replication;
+        replication.timeout(CATCH_UP, replication.share(Box::pin(changing))).await.map_err(late)?
     }
 
     fn present(&self) -> Vec<(u64, Member)> {

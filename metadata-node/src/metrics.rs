@@ -11,6 +11,7 @@ use wmall_proto::health::{
     ACCESS_HELD, Finding, GATEWAY_CHECKS, GatewayStatus, MEMBER_SILENT_MS, Severity, TABLE, access_health,
     gateway_health, health_with,
 };
+use wmall_proto::network::{CHAIN_NETWORK, NetworkStatus, STORE_NETWORK};
 use wmall_proto::status::{ClusterStatus, NodeState};
 use wmall_runtime::metrics::{Metrics, MetricsError, set};
 use wmall_state::Margins;
@@ -205,18 +206,29 @@ impl ClusterMetrics {
         status: &ClusterStatus,
         gateways: &[GatewayStatus],
         is_access_held: bool,
+        network: &NetworkStatus,
         of_chain: Option<&[Finding]>,
     ) {
         let found = health_with(
             status,
-            &[&gateway_health(gateways), &access_health(is_access_held), of_chain.unwrap_or_default()]
-                .concat(),
+            &[
+                &gateway_health(gateways),
+                &access_health(is_access_held),
+                &network.findings(&STORE_NETWORK),
+                of_chain.unwrap_or_default(),
+            ]
+            .concat(),
         );
         let of_gateways = GATEWAY_CHECKS
             .iter()
             .map(|check| (check.code, Severity::Warning))
-            .chain([(ACCESS_HELD, Severity::Error)]);
-        let chain = CHAIN_CHECKS.iter().filter(|_| of_chain.is_some()).map(|p| (p.code, p.severity));
+            .chain([(ACCESS_HELD, Severity::Error)])
+            .chain(STORE_NETWORK.codes.map(|code| (code, Severity::Warning)));
+        let chain = CHAIN_CHECKS
+            .iter()
+            .map(|p| (p.code, p.severity))
+            .chain(CHAIN_NETWORK.codes.map(|code| (code, Severity::Warning)))
+            .filter(|_| of_chain.is_some());
         for (code, severity) in TABLE.iter().map(|p| (p.code, p.severity)).chain(of_gateways).chain(chain) {
             let is_broken = found.iter().any(|finding| finding.code == code);
             self.health.with_label_values(&[code, severity_name(severity)]).set(i64::from(is_broken));

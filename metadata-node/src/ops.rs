@@ -99,7 +99,8 @@ impl Ops for MetadataOps {
         let malformed = |error| RpcError::new(ErrorCode::BadRequest, format!("{error}"));
         let names = nodes.split(',').map(|node| node.parse::<NodeName>().map_err(malformed));
         let view = names.collect::<Result<BTreeSet<_>, _>>();
-        let view = view.and_then(|names| self.status.stop_view(names, Instant::now()));
+        let view =
+            view.and_then(|names| self.status.stop_view(names, &self.status.links.latest(), Instant::now()));
         Some(view.map_err(|error| error.reason).and_then(|view| view.harm().map_or(Ok(()), Err)))
     }
 
@@ -131,6 +132,7 @@ impl Ops for MetadataOps {
             &status,
             &self.status.gateways().ok()?,
             self.status.state.is_access_held().ok()?,
+            &self.status.links.latest(),
             of_chain.as_deref(),
         );
         Some(self.cluster.metrics())

@@ -27,8 +27,8 @@ use crate::dashboard::Dashboard;
 use crate::init::others;
 use crate::join::{Enrollment, Lifetimes};
 use crate::leader::{
-    Challenger, ClusterClock, Collector, Failures, GatewayReports, Graces, Liveness, Proposer, Reach,
-    ReadIndex, RepairRules, Repairer, Volumes,
+    Challenger, ClusterClock, Collector, Failures, GatewayReports, Graces, LinkMonitor, Liveness, Proposer,
+    Reach, ReadIndex, RepairRules, Repairer, Volumes,
 };
 use crate::members::Members;
 use crate::ops::MetadataOps;
@@ -81,6 +81,7 @@ pub(crate) struct Parts {
     repairer: Repairer,
     failures: Arc<Failures>,
     gateways: Arc<GatewayReports>,
+    links: Arc<LinkMonitor>,
     pub(crate) enrollment: Arc<Enrollment>,
     pub(crate) dashboard: Option<Arc<Dashboard>>,
 }
@@ -115,9 +116,18 @@ impl Parts {
             Duration::from_millis(config.raw.down_after_ms),
         ));
         let name = config.raw.name.clone();
-        let proposer = Proposer::start(raft.clone(), clock.clone(), name, volumes.clone(), state.clone());
+        let proposer = Proposer::start(
+            raft.clone(),
+            clock.clone(),
+            name,
+            volumes.clone(),
+            state.clone(),
+            peers.replication.clone(),
+        );
         let repairer = repairer(config, (&raft, &state, &liveness, &clock));
-        let reads = ReadIndex::start(raft.clone());
+        let reads = ReadIndex::start(raft.clone(), peers.clone());
+        let links =
+            Arc::new(LinkMonitor::new(raft.clone(), state.clone(), liveness.clone(), endpoint.clone()));
         let enrollment = Arc::new(Enrollment {
             issuer,
             lifetimes,
@@ -143,6 +153,7 @@ impl Parts {
             repairer,
             failures: Arc::default(),
             gateways: Arc::default(),
+            links,
             enrollment,
             dashboard: None,
         };
@@ -169,6 +180,7 @@ impl Parts {
             peers: self.peers.clone(),
             failures: self.failures.clone(),
             gateways: self.gateways.clone(),
+            links: self.links.clone(),
         }
     }
 
@@ -184,6 +196,7 @@ impl Parts {
             tokio::spawn(self.repairer.clone().run(self.proposer.clone())),
             tokio::spawn(self.challenger(challenges).run()),
             tokio::spawn(self.reach().run()),
+            tokio::spawn(self.links.clone().run(Duration::from_millis(raw.reach_ms))),
             tokio::spawn(refuse_revoked(state.clone(), self.map_versions.clone(), self.endpoint.clone())),
         ];
         let (folder, volumes) = (raw.data_dir.clone(), self.volumes.clone());
@@ -214,6 +227,7 @@ impl Parts {
     fn challenger(&self, outcomes: IntCounterVec) -> Challenger {
         Challenger {
             outcomes,
+            links: self.links.clone(),
             cluster: self.cluster,
             raft: self.raft.clone(),
             state: self.storage.state.clone(),
@@ -283,6 +297,7 @@ impl Parts {
             },
             dashboard: self.dashboard.clone(),
             refusals: Default::default(),
+            forwarded: wmall_transport::Room::new(crate::rpc::FORWARDED),
             endpoint: self.endpoint.clone(),
         })
     }
@@ -342,7 +357,8 @@ async fn start_raft(
         snapshot_policy: SnapshotPolicy::LogsSinceLast(config.raw.snapshot_entries),
         max_in_snapshot_log_to_keep: LOG_TAIL,
         snapshot_max_chunk_size: SNAPSHOT_PART,
-        install_snapshot_timeout: 10_000,
+        // The transport ends a part that makes no progress.
+        install_snapshot_timeout: 3_600_000,
         max_payload_entries: 64,
         ..openraft::Config::default()
     };

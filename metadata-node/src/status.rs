@@ -10,6 +10,7 @@ use wmall_proto::grade::{Grade, GradeCounts};
 use wmall_proto::health::{GatewayStatus, MEMBER_BEHIND};
 use wmall_proto::ids::ClusterId;
 use wmall_proto::job::{Job, JobState, JobView};
+use wmall_proto::network::NetworkStatus;
 use wmall_proto::status::{
     ClusterStatus, DiskStatus, MemberStatus, NodeState, NodeStatus, RepairStatus, StopView, WriteStatus,
 };
@@ -18,7 +19,8 @@ use wmall_proto::{DiskId, ErrorCode, NodeName, RpcError};
 use wmall_state::{Counters, Margins, NO_EPOCH, State, UnavailableDisks, slots_and_sources};
 
 use crate::leader::{
-    Clocks, ClusterClock, Failures, GatewayReports, Liveness, Repairer, Space, Volumes, refusing_pools,
+    Clocks, ClusterClock, Failures, GatewayReports, LinkMonitor, Liveness, Repairer, Space, Volumes,
+    refusing_pools,
 };
 use crate::raft::Peers;
 use crate::types::Raft;
@@ -41,6 +43,7 @@ pub(crate) struct StatusSource {
     pub(crate) peers: Arc<Peers>,
     pub(crate) failures: Arc<Failures>,
     pub(crate) gateways: Arc<GatewayReports>,
+    pub(crate) links: Arc<LinkMonitor>,
 }
 
 impl StatusSource {
@@ -115,7 +118,12 @@ impl StatusSource {
 
     /// Predicts the effect of stopping the given data and metadata nodes. Fails if the remaining metadata
     /// nodes would have no quorum, since all reads and writes would then stop.
-    pub(crate) fn stop_view(&self, stopped: BTreeSet<NodeName>, now: Instant) -> Result<StopView, RpcError> {
+    pub(crate) fn stop_view(
+        &self,
+        stopped: BTreeSet<NodeName>,
+        network: &NetworkStatus,
+        now: Instant,
+    ) -> Result<StopView, RpcError> {
         let voters: BTreeSet<u64> = self.raft.metrics().borrow().membership_config.voter_ids().collect();
         let members = self.members(now);
         let is_member = |name: &NodeName| members.iter().any(|member| member.name == name.as_str());
@@ -132,10 +140,16 @@ impl StatusSource {
             let follows = member.behind.is_some_and(|behind| behind <= MEMBER_BEHIND);
             voters.contains(&member.id) && answers && follows && !is_stopped
         };
-        let left = members.iter().filter(stays).count();
+        let staying = BTreeSet::from_iter(members.iter().filter(stays).map(|member| member.name.clone()));
+        // A leader needs a link to each member of its majority.
+        let left = staying.iter().map(|leader| network.linked(leader, &staying)).max().unwrap_or(0);
         if !metadata.is_empty() && left * 2 <= voters.len() {
-            let reason =
-                format!("only {left} of {} metadata nodes would remain, which is not a quorum", voters.len());
+            let broken =
+                network.describe_broken().map(|links| format!("; there is {links}")).unwrap_or_default();
+            let reason = format!(
+                "only {left} of {} metadata nodes would remain, which is not a quorum{broken}",
+                voters.len()
+            );
             return Err(RpcError::new(ErrorCode::Unsafe, reason).hint(
                 "first start the members that are down, or stop fewer at a time; see `wmall meta \
                      member ls`",

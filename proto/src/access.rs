@@ -192,7 +192,8 @@ impl Role {
 /// Returns the call that `call` extends, and whose permission it shares.
 fn governing(call: CallKind) -> CallKind {
     match call {
-        CallKind::Gateways => CallKind::Status,
+        CallKind::Gateways | CallKind::Network => CallKind::Status,
+        CallKind::Probe => CallKind::Challenge,
         CallKind::Store => CallKind::Commit,
         call => call,
     }
@@ -216,7 +217,7 @@ mod tests {
     use super::*;
 
     /// The roles that may make each call, by initial letter (`w` for viewer). Every call needs an entry.
-    const TABLE: [(CallKind, &str); 42] = [
+    const TABLE: [(CallKind, &str); 44] = [
         (CallKind::Raft, "m"),
         (CallKind::GetTopology, "mdvcawg"),
         (CallKind::Read, "vcaw"),
@@ -259,6 +260,8 @@ mod tests {
         (CallKind::Gateways, "mvcawg"),
         (CallKind::ReadLeaf, "vcag"),
         (CallKind::GrantKey, "d"),
+        (CallKind::Network, "mvcawg"),
+        (CallKind::Probe, "m"),
     ];
 
     #[test]

@@ -49,6 +49,11 @@ pub enum AddressError {
 }
 
 impl Address {
+    /// Returns whether the host is a loopback IP address.
+    pub fn is_loopback(&self) -> bool {
+        matches!(self.host(), Host::Ip(ip) if ip.to_canonical().is_loopback())
+    }
+
     /// Creates an address from a host and a port.
     pub fn new(host: Host, port: u16) -> Self {
         Self { host, port }
@@ -74,9 +79,13 @@ impl Address {
         self.port != 0 && !matches!(self.host, Host::Ip(ip) if ip.is_unspecified())
     }
 
-    /// Returns the default address to bind: the IP address itself, or all interfaces if the host is a name.
+    /// Returns the socket address to bind. For a host name or a public IPv4 address, that is every interface.
     pub fn to_bind(&self) -> SocketAddr {
         match self.host {
+            // A public address often belongs to a NAT, and not to the machine.
+            Host::Ip(IpAddr::V4(ip)) if !(ip.is_private() || ip.is_loopback() || ip.is_link_local()) => {
+                SocketAddr::from(([0; 4], self.port))
+            }
             Host::Ip(ip) => SocketAddr::new(ip, self.port),
             Host::Name(_) => SocketAddr::new(std::net::Ipv6Addr::UNSPECIFIED.into(), self.port),
         }
@@ -215,6 +224,7 @@ mod tests {
             assert!(Address::parse_dialled(text).is_err(), "{text}");
         }
         let bound = |text: &str| Address::parse_dialled(text).unwrap().to_bind().to_string();
+        assert_eq!(bound("203.0.113.7:7400"), "0.0.0.0:7400");
         assert_eq!((bound("10.0.0.1:1"), bound("meta-1:1")), ("10.0.0.1:1".into(), "[::]:1".into()));
     }
 

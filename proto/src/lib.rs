@@ -33,6 +33,7 @@ pub mod job;
 pub mod join;
 pub mod layout;
 pub mod names;
+pub mod network;
 pub mod node_or_disk;
 pub mod pg;
 pub mod pool;
@@ -60,12 +61,14 @@ pub use release::Release;
 pub use scheme::Scheme;
 pub use topology::Topology;
 
-/// Newest version of the wire protocol. The previous version is also supported. A peer that supports neither
+/// Newest version of the wire protocol. Earlier versions are also supported. A peer that supports none
 /// is rejected during ALPN negotiation, before any message is read.
-pub const PROTOCOL_VERSION: u16 = 2;
+pub const PROTOCOL_VERSION: u16 = 3;
 
 /// ALPN token of protocol version 1.
 pub const ALPN: &[u8] = b"wmall/1";
 /// ALPN token of protocol version 2, which adds tracing: a call may begin with its trace context
 /// ([`codec::TRACED`]). Earlier releases do not offer this token and are sent no trace context.
 pub const TRACED_ALPN: &[u8] = b"wmall/2";
+/// ALPN token of protocol version 3, which adds [`codec::PROGRESS`] and [`codec::FORWARD`].
+pub const WIDE_AREA_ALPN: &[u8] = b"wmall/3";

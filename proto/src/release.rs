@@ -55,6 +55,8 @@ pub const CLIENT_ATTRIBUTES: u32 = 7;
 pub const SHARED_VERSIONS: u32 = 7;
 /// The first level at which a restore holds access, and merges the revocations that the data nodes know.
 pub const GUARDED_RESTORES: u32 = 7;
+/// The first level at which followers forward calls, and the leader measures the links between nodes.
+pub const WIDE_AREA: u32 = 7;
 /// Oldest feature level that this release supports.
 const OLDEST: u32 = 1;
 const NEWEST: u32 = LEVELS[LEVELS.len() - 1].0;

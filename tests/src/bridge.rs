@@ -13,7 +13,7 @@ pub struct Bridge {
     machines: usize,
 }
 
-fn run(command: &str) -> Result<(), String> {
+pub(crate) fn run(command: &str) -> Result<(), String> {
     let mut words = command.split_whitespace();
     let output = Command::new(words.next().unwrap_or_default())
         .args(words)
@@ -26,7 +26,7 @@ fn run(command: &str) -> Result<(), String> {
     }
 }
 
-fn must(command: &str) {
+pub(crate) fn must(command: &str) {
     run(command).unwrap_or_else(|e| panic!("{e}"));
 }
 

@@ -107,6 +107,8 @@ pub fn one_of_each(now_ms: u64) -> Vec<Request> {
         MetadataRequest::GatewayBeat(None),
         MetadataRequest::Gateways,
         MetadataRequest::GrantKey { linearizable: false },
+        MetadataRequest::Network,
+        MetadataRequest::Probe(Vec::new()),
     ];
     let put = PutRequest {
         upload: UploadId::new(now_ms, [3; 10]),

@@ -25,9 +25,11 @@ pub mod reader;
 pub mod s3;
 pub mod schemas;
 pub mod segments;
+pub mod sites;
 pub mod skip;
 pub mod status;
 pub mod surface;
+pub mod wan;
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};

@@ -44,3 +44,4 @@ mod soak;
 mod striped;
 mod survive;
 mod upgrade;
+mod wan;

@@ -19,35 +19,73 @@ pub(super) async fn run(garage: &Path, folder: &Path, fsync: bool, report: &mut 
 
 /// Starts a cluster with a bucket, and returns its clients.
 pub(super) async fn up(garage: &Path, folder: &Path, fsync: bool) -> Result<(Processes, s3::Clients)> {
-    let mut processes = Processes::default();
     let (rpc, s3_ports): ([u16; NODES], [u16; NODES]) = (ports()?, ports()?);
-    for node in 0..NODES {
+    let nodes = [0, 1, 2].map(|node| Node {
+        site: None,
+        rpc: format!("127.0.0.1:{}", rpc[node]),
+        s3: s3_ports[node],
+    });
+    let (processes, (id, secret)) = start(garage, folder, fsync, &nodes).await?;
+    // Spread the clients over the nodes.
+    let clients: Vec<_> = (0..CLIENTS)
+        .map(|client| s3::client(s3_ports[client % NODES], "garage", (&id, &secret)))
+        .collect::<Result<_>>()?;
+    Ok((processes, clients))
+}
+
+/// Where a node runs: at a site of a simulated network, or on loopback.
+pub(super) struct Node {
+    pub(super) site: Option<usize>,
+    pub(super) rpc: String,
+    pub(super) s3: u16,
+}
+
+impl Node {
+    fn run<T: Send>(&self, work: impl FnOnce() -> T + Send) -> T {
+        match self.site {
+            Some(site) => wmall_tests::wan::at(site, work),
+            None => work(),
+        }
+    }
+}
+
+/// Starts a cluster with a bucket, and returns an access key. Nodes after the third store nothing.
+pub(super) async fn start(
+    garage: &Path,
+    folder: &Path,
+    fsync: bool,
+    nodes: &[Node],
+) -> Result<(Processes, (String, String))> {
+    let mut processes = Processes::default();
+    for (node, place) in nodes.iter().enumerate() {
         let home = folder.join(node.to_string());
         std::fs::create_dir_all(&home)?;
-        std::fs::write(home.join("garage.toml"), config((rpc[node], s3_ports[node]), fsync))?;
+        std::fs::write(home.join("garage.toml"), config(place, fsync))?;
         let mut command = Command::new(garage);
         command.args(["-c", "garage.toml", "server"]).current_dir(&home);
-        processes.start(&mut command, &folder.join(format!("{node}.log")))?;
+        place.run(|| processes.start(&mut command, &folder.join(format!("{node}.log"))))?;
     }
     let on = |node: usize, arguments: &str| {
         let home = folder.join(node.to_string());
         let arguments: Vec<String> = arguments.split_whitespace().map(str::to_owned).collect();
         async move {
             let mut command = Command::new(garage);
-            let output = command.args(["-c", "garage.toml"]).args(&arguments).current_dir(home).output()?;
+            let output = nodes[node]
+                .run(|| command.args(["-c", "garage.toml"]).args(&arguments).current_dir(home).output())?;
             let error = String::from_utf8_lossy(&output.stderr);
             ensure!(output.status.success(), "garage {}: {error}", arguments.join(" "));
             Ok(String::from_utf8(output.stdout)?)
         }
     };
     until(|| on(0, "status")).await?;
-    for (node, port) in rpc.iter().enumerate() {
+    for (node, Node { site, rpc, .. }) in nodes.iter().enumerate() {
         let id = until(|| on(node, "node id -q")).await?;
         let key = id.split('@').next().context("the node printed no ID")?.trim().to_owned();
         if node > 0 {
-            until(|| on(0, &format!("node connect {key}@127.0.0.1:{port}"))).await?;
+            until(|| on(0, &format!("node connect {key}@{rpc}"))).await?;
         }
-        until(|| on(0, &format!("layout assign -z here -c 20G {key}"))).await?;
+        let role = if node < NODES { "-c 20G" } else { "--gateway" };
+        until(|| on(0, &format!("layout assign -z site-{} {role} {key}", site.unwrap_or(0)))).await?;
     }
     on(0, "layout apply --version 1").await?;
     let key = until(|| on(0, "key create bench")).await?;
@@ -61,15 +99,11 @@ pub(super) async fn up(garage: &Path, folder: &Path, fsync: bool) -> Result<(Pro
     // Garage writes a response's header and body separately. With Nagle's algorithm, the body of a small get waits
     // 40 ms for the client's delayed acknowledgement.
     processes.disable_nagle()?;
-    // Spread the clients over the nodes.
-    let clients: Vec<_> = (0..CLIENTS)
-        .map(|client| s3::client(s3_ports[client % NODES], "garage", (&id, &secret)))
-        .collect::<Result<_>>()?;
-    Ok((processes, clients))
+    Ok((processes, (id, secret)))
 }
 
 /// Returns Garage's version. The conda-forge build reports only a commit, so its package record is read first.
-fn release(garage: &Path) -> Result<String> {
+pub(super) fn release(garage: &Path) -> Result<String> {
     let records = garage.parent().into_iter().flat_map(|bin| std::fs::read_dir(bin.join("../conda-meta")));
     // `garage-2.2.0-BUILD.json`
     let packaged = records.flatten().flatten().find_map(|record| {
@@ -82,7 +116,7 @@ fn release(garage: &Path) -> Result<String> {
     Ok(packaged.unwrap_or_else(|| printed.into()))
 }
 
-fn config((rpc, s3): (u16, u16), fsync: bool) -> String {
+fn config(Node { rpc, s3, .. }: &Node, fsync: bool) -> String {
     let secret = "17".repeat(32);
     format!(
         r#"
@@ -92,8 +126,8 @@ db_engine = "lmdb"
 metadata_fsync = {fsync}
 data_fsync = {fsync}
 replication_factor = {NODES}
-rpc_bind_addr = "127.0.0.1:{rpc}"
-rpc_public_addr = "127.0.0.1:{rpc}"
+rpc_bind_addr = "{rpc}"
+rpc_public_addr = "{rpc}"
 rpc_secret = "{secret}"
 
 [s3_api]

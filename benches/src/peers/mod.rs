@@ -7,6 +7,7 @@ mod garage;
 pub(crate) mod gateway;
 mod s3;
 mod seaweed;
+pub(crate) mod wan;
 
 use std::fs::File;
 use std::net::TcpListener;

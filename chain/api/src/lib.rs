@@ -30,7 +30,7 @@ pub use views::{
 };
 pub use wmall_chain_base::{
     AddressSecret, ApiCode, ArchiveEntry, ArchiveRuleEntry, ArchiveView, AssetEntry, BalanceEntry, Bytes,
-    ChainFile, CouncilEntry, DiskView, FeeView, FileError, GenesisError, Hex, KeyFile, ParametersView,
-    PredecessorEntry, ProgressView, ProtocolView, RejoinView, ReleaseView, SealError, SeatView, StatusView,
-    Token, TokenRole, deserialize_key, deserialize_keys, parse_public_key,
+    ChainFile, CouncilEntry, DiskView, FeeView, FileError, GenesisError, Hex, KeyFile, LinkView,
+    ParametersView, PredecessorEntry, ProgressView, ProtocolView, RejoinView, ReleaseView, SealError,
+    SeatView, StatusView, Token, TokenRole, deserialize_key, deserialize_keys, parse_public_key,
 };

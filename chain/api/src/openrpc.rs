@@ -140,6 +140,12 @@ fn add_state_methods(all: &mut Document, id: &Parameter) {
     let summary = "Runs a module's query on the latest state, without a proof. `x-modules` has the schemas.";
     all.method::<Value>("query", &[&module, &query], &[OutOfBounds], summary);
     all.method::<ValidatorsView>("validators", &[], &[], "Returns the validator set of the current epoch.");
+    all.method::<Vec<wmall_chain_base::LinkView>>(
+        "links",
+        &[],
+        &[],
+        "Returns the round trip, loss and MTU of this node's connection to each validator.",
+    );
     all.method::<ParametersView>(
         "parameters",
         &[],

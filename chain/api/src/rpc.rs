@@ -135,6 +135,12 @@ pub trait ChainApi {
     #[method(name = "validators")]
     async fn validators(&self) -> RpcResult<ValidatorsView>;
 
+    /// Returns the round trip, loss and MTU of this node's connection to each validator.
+    #[method(name = "links")]
+    async fn links(&self) -> RpcResult<Vec<wmall_chain_base::LinkView>> {
+        Ok(Vec::new())
+    }
+
     /// Returns the chain parameters in force, including fees.
     #[method(name = "parameters")]
     async fn parameters(&self) -> RpcResult<ParametersView>;

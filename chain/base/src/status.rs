@@ -150,6 +150,11 @@ impl StatusView {
         self.seat.is_some() && (is_barred || matches!(&*self.state, "rejoining" | "diverged" | "forked"))
     }
 
+    /// Returns whether the validator is connected to too few others to collect a quorum of votes.
+    pub fn is_cut_off(&self) -> bool {
+        self.seat.is_some() && self.connected < self.quorum()
+    }
+
     /// Returns whether the chain's time is more than 10 seconds ahead of this validator's clock.
     pub fn is_chain_time_ahead(&self) -> bool {
         self.chain_time_ahead_ms > 10_000
@@ -186,6 +191,17 @@ pub struct ProgressView {
     pub of: u64,
     /// Estimated seconds until the step completes, at the rate so far.
     pub seconds_left: Option<u64>,
+}
+
+/// A node's connection to a validator.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct LinkView {
+    /// Public key of the validator.
+    pub key: Hex,
+    /// Milliseconds since the node first tried to connect.
+    pub age_ms: u64,
+    /// Null while there is no connection.
+    pub path: Option<wmall_proto::network::Path>,
 }
 
 /// A member of the current validator set.

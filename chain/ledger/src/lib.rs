@@ -94,7 +94,7 @@ pub use pages::{PageId, PagedState, Pages, Updated, is_inner, page_leaves, updat
 pub use parameters::{BadParameters, MAX_BLOCK_BYTES, Parameters};
 pub use parts::{join_parts, join_ranges, part_bits, part_of, part_root, range_root};
 pub use proofs::{BLOCK_PROOF_WEIGHT, VerifyProofs};
-pub use protocol::{ModuleParameter, NEWEST_PROTOCOL, PERMITS, RESTRICTED};
+pub use protocol::{ModuleParameter, NEWEST_PROTOCOL, PERMITS, RESTRICTED, has_extra_checkpoint};
 pub use range::KeyRange;
 pub use reader::{InEpoch, Reader};
 pub use runtime::Runtime;

@@ -11,6 +11,12 @@ use crate::table::Table;
 /// The newest protocol version that this release can execute.
 pub const NEWEST_PROTOCOL: u16 = 4;
 
+/// Returns whether a block has a checkpoint even between two multiples of `checkpoint_interval`. From protocol 4 on, an
+/// empty block has one, and so does a small block that follows a pause. A busy chain thus computes few more state roots.
+pub fn has_extra_checkpoint(protocol: u16, transactions: usize, since_parent_ms: u64) -> bool {
+    protocol >= 4 && (transactions == 0 || transactions <= 64 && since_parent_ms >= 50)
+}
+
 /// The version in force. It is absent under protocol 1.
 pub(crate) const PROTOCOL: Table<(), u16> = Table::new(0, "protocol");
 pub(crate) const NEXT_PROTOCOL: Table<(), u16> = Table::new(0, "next-protocol");

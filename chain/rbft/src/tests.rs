@@ -125,6 +125,29 @@ impl Cluster {
 }
 
 #[test]
+fn a_requested_checkpoint_replaces_the_empty_blocks_even_after_a_restart() {
+    for (requested, height) in [(None, 10), (Some(Sequence(1)), 1)] {
+        let mut cluster = Cluster::new();
+        cluster.config.checkpoint_interval = 10;
+        cluster.start();
+        for replica in &mut cluster.replicas {
+            requested.into_iter().for_each(|sequence| replica.request_checkpoint(sequence));
+        }
+        let batch = Batch::sign(&CHAIN, cluster.keys[2], b"a request".to_vec(), &signer(2));
+        cluster.run([(2, Input::Submit(batch))]);
+        for _ in 0..2 {
+            for _ in 0..20 {
+                cluster.now += 20;
+                cluster.run((0..4).map(|n| (n, Input::Tick)));
+            }
+            assert!(cluster.replicas.iter().all(|r| r.executed().0 == height && r.stable().0 == height));
+            cluster.batches.clear();
+            cluster.start();
+        }
+    }
+}
+
+#[test]
 fn a_batch_becomes_a_block_in_three_phases_and_each_promise_is_on_disk_first() {
     let mut cluster = Cluster::new();
     cluster.start();

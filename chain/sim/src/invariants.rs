@@ -199,8 +199,8 @@ impl Watch {
         if replica.executed().0 > replica.stable().0 + window {
             self.fail(format!("node {} executed beyond the high water mark", node.index));
         }
-        // The window, a checkpoint for each boundary in it, and one checkpoint per validator beyond it.
-        let log = window as usize + 8 + replica.set().size();
+        // The window, a checkpoint for each block in it, and one checkpoint per validator beyond it.
+        let log = 2 * window as usize + 4 + replica.set().size();
         if replica.log_size() > log {
             self.fail(format!(
                 "node {} holds votes for {} sequences, above the memory bound",

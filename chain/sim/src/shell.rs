@@ -186,7 +186,13 @@ impl World {
         node.ledger.execute(block, &node.batches, &digest);
         let (sequence, state, change) =
             (node.ledger.sequence, node.ledger.digest, node.ledger.change.clone());
-        if sequence.0.is_multiple_of(self.config.checkpoint_interval) {
+        // As in the real ledger, empty and small blocks have checkpoints of their own.
+        let is_extra = self.has_extra_checkpoints && block.proposal.batches.len() <= 1;
+        if is_extra {
+            node.replica.iter_mut().for_each(|replica| replica.request_checkpoint(sequence));
+            self.spec.iter_mut().for_each(|spec| spec.allow_checkpoint(sequence));
+        }
+        if is_extra || sequence.0.is_multiple_of(self.config.checkpoint_interval) {
             node.snapshots.insert(sequence, node.ledger.clone());
             // Prune the snapshots below the stable checkpoint.
             let stable = node.disk.low();

@@ -49,6 +49,8 @@ pub struct Spec {
     chain: ChainId,
     checker: &'static dyn Checker,
     interval: u64,
+    /// The checkpoints that the ledger has requested between the boundaries.
+    extra_checkpoints: BTreeSet<Sequence>,
     sets: BTreeMap<u64, ValidatorSet>,
     /// Last sequence before each epoch.
     bases: BTreeMap<u64, u64>,
@@ -78,6 +80,7 @@ impl Spec {
             chain,
             checker,
             interval,
+            extra_checkpoints: BTreeSet::new(),
             sets: BTreeMap::from([(epoch, set)]),
             bases: BTreeMap::from([(epoch, 0)]),
             proposals: BTreeMap::new(),
@@ -280,6 +283,11 @@ impl Spec {
         }
     }
 
+    /// Records that the ledger takes a checkpoint at `sequence`.
+    pub fn allow_checkpoint(&mut self, sequence: Sequence) {
+        self.extra_checkpoints.insert(sequence);
+    }
+
     /// Checks that a node executes a block only after seeing a quorum of commits for it.
     pub fn executes(&mut self, node: usize, block: &Committed) {
         self.judged += 1;
@@ -354,7 +362,10 @@ impl Spec {
             }
             VoteKind::Checkpoint => {
                 let executed = self.history(node).executed;
-                if v.sequence > executed || !v.sequence.0.is_multiple_of(self.interval) {
+                if v.sequence > executed
+                    || !(v.sequence.0.is_multiple_of(self.interval)
+                        || self.extra_checkpoints.contains(&v.sequence))
+                {
                     self.fail(
                         node,
                         format_args!(

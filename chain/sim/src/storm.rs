@@ -69,7 +69,7 @@ impl Stormed {
                 self.perform(output);
             }
         }
-        let bound = window as usize + 8 + self.keys.len();
+        let bound = 2 * window as usize + 4 + self.keys.len();
         let size = self.replica.log_size();
         assert!(size <= bound, "the log holds {size} sequences after a {kind} message, above the bound");
         (kind, taken)

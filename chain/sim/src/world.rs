@@ -70,6 +70,8 @@ impl Ord for At {
 
 /// The state of one simulation run.
 pub struct World {
+    /// Whether the ledger takes checkpoints between the boundaries.
+    pub has_extra_checkpoints: bool,
     pub(super) chain: ChainId,
     pub(super) config: Config,
     pub(super) streams: Streams,
@@ -218,6 +220,7 @@ impl World {
             silent: BTreeSet::new(),
             links: BTreeMap::new(),
             complete: None,
+            has_extra_checkpoints: seed % 5 >= 3,
             streams: Streams::new(seed, order),
         };
         let faulty = rng.roll(set.faulty() as u64 + 1) as usize;
@@ -512,10 +515,10 @@ impl World {
     }
 
     /// Returns the limits on what one peer may make a replica hold: votes (a window of votes, a checkpoint
-    /// vote per boundary and one beyond, and a view change), batches in its two accounts, and batch reports.
+    /// vote per block and one beyond, and a view change), batches in its two accounts, and batch reports.
     fn per_peer_limits(&self) -> [usize; 3] {
         let batches = self.config.batches_per_seat;
-        [3 * self.config.window() as usize + 8, 2 * batches, self.config.reports_per_seat()]
+        [4 * self.config.window() as usize + 8, 2 * batches, self.config.reports_per_seat()]
     }
 
     fn watch_peer(&mut self, index: usize, peer: &PublicKey) {

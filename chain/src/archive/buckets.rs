@@ -120,6 +120,11 @@ impl Buckets {
         Ok(())
     }
 
+    /// Returns the interval of a periodic check of the archive. It is longer between sites, where traffic has a price.
+    pub(super) fn interval(&self, within_site: std::time::Duration) -> std::time::Duration {
+        if self.store.is_wide_area() { 10 * within_site } else { within_site }
+    }
+
     /// Reads how the store protects sealed segments at this moment.
     pub(crate) async fn protection(&self) -> Result<Protection, ArchiveError> {
         let bucket = within(self.store.bucket(self.long.clone())).await?;

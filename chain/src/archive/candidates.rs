@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use wmall_archive::ArchiveName;
 use wmall_client_store::Client;
 use wmall_proto::{BucketName, ObjectName};
+use wmall_transport::progress;
 
 use super::calls::within;
 use super::error::ArchiveError;
@@ -171,10 +172,11 @@ impl<'a> Candidates<'a> {
     async fn next_before(&mut self, until: Instant) -> Result<Option<StoredFile>, ArchiveError> {
         while Instant::now() < until {
             let before = self.after.clone();
-            match tokio::time::timeout(PAGE_TIMEOUT, self.next()).await {
+            let limit = if self.store.is_wide_area() { 4 * PAGE_TIMEOUT } else { PAGE_TIMEOUT };
+            match progress::timeout(limit, self.next()).await {
                 Ok(next) => return next,
                 Err(_) if self.after != before => {}
-                Err(_) => return Err(ArchiveError::Late(PAGE_TIMEOUT)),
+                Err(_) => return Err(ArchiveError::Late(limit)),
             }
         }
         Ok(None)

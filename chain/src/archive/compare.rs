@@ -85,7 +85,7 @@ pub(super) async fn compare(
             None if first.is_none() && !newer.is_empty() => notify(ArchiveEvent::NewerCertificates(newer)),
             None => {}
         }
-        tokio::time::sleep(if has_succeeded { INTERVAL } else { RETRY }).await;
+        tokio::time::sleep(if has_succeeded { buckets.interval(INTERVAL) } else { RETRY }).await;
     }
 }
 

@@ -25,7 +25,7 @@ use crate::network::{Request, Response};
 
 /// Timeout for asking a peer where the open segment starts. Peers are asked again before each file is
 /// fetched.
-const SEGMENT_QUERY_TIMEOUT: Duration = Duration::from_secs(1);
+const SEGMENT_QUERY_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Archiver {
     /// Takes one step towards completing a draft that needs block `lacking`. Returns true if the next round

@@ -78,7 +78,7 @@ const CHECK_TAIL: Duration = Duration::from_secs(3);
 const PAUSE: Duration = Duration::from_secs(2);
 /// Time limit for removing outdated tails in one round. A hostile validator may have added any number of
 /// names among them.
-const TAIL_REMOVAL_TIMEOUT: Duration = Duration::from_secs(2);
+const TAIL_REMOVAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long final blocks may stay unarchived before they are written as a tail segment, in milliseconds.
 const TAIL_AFTER_MS: u64 = 5_000;
 
@@ -375,8 +375,9 @@ impl Archiver {
     async fn accept_peer_tail(&mut self, stable: Sequence) -> Result<bool, ArchiveError> {
         let first = self.draft.as_ref().map(Draft::first);
         let interval = self.context.ledger.config.checkpoint_interval;
+        let recent = self.context.ledger.state().recent_checkpoints();
         let fits = |name: &ArchiveName| {
-            let is_at_checkpoint = name.last.0.is_multiple_of(interval);
+            let is_at_checkpoint = name.last.0.is_multiple_of(interval) || recent.contains(&name.last);
             Some(name.first) == first && is_at_checkpoint && !self.invalid.has(name)
         };
         let found = self.buckets.between(Kind::Tail, self.verified().next(), stable)?.newest(fits);

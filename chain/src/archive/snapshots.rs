@@ -70,7 +70,7 @@ pub(crate) async fn archive_snapshots(context: ArchiveContext, store: ClientConf
             context.status.set_gap(ArchivePart::Snapshot, Some(Gap { first_block: None, description }));
             done = Sequence(0);
         }
-        check_at = Instant::now() + CHECK;
+        check_at = Instant::now() + buckets.interval(CHECK);
     }
 }
 

@@ -29,7 +29,7 @@ impl Archiver {
         let description = format!("blocks {first} to {}", self.archived);
         let gap = is_missing.then_some(Gap { first_block: Some(first), description });
         self.context.status.set_gap(ArchivePart::Tail, gap);
-        self.check_tail_at = Instant::now() + CHECK_TAIL;
+        self.check_tail_at = Instant::now() + self.buckets.interval(CHECK_TAIL);
         Ok(())
     }
 

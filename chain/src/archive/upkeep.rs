@@ -52,7 +52,7 @@ pub(super) async fn upkeep(sealed: Sealed<'_>, genesis_time: Time) {
             // The archiver reports a store that is unreachable.
             tracing::debug!(%error, "cannot check the archive");
         }
-        tokio::time::sleep(TICK).await;
+        tokio::time::sleep(sealed.buckets.interval(TICK)).await;
     }
 }
 

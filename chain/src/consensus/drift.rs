@@ -9,23 +9,33 @@ use wmall_rbft::Time;
 
 /// Number of recent proposals that the estimate is based on.
 const SAMPLES: usize = 8;
+/// Fewer late proposals may have been delayed together, by a broken link.
+const MIN_SAMPLES: usize = 3;
 
 /// Recent samples of local time minus proposal time, in milliseconds.
 #[derive(Default)]
-pub(super) struct Drift(VecDeque<i64>);
+pub(super) struct Drift {
+    samples: VecDeque<i64>,
+    /// The timestamp of the last proposal. A retransmission is no new sample.
+    last: Option<Time>,
+}
 
 impl Drift {
     /// Adds a sample for a proposal with timestamp `proposed` that arrived at `now`.
     pub(super) fn hear(&mut self, proposed: Time, now: Time) {
-        if self.0.len() == SAMPLES {
-            self.0.pop_front();
+        if self.last.replace(proposed) == Some(proposed) {
+            return;
         }
-        self.0.push_back(now.0.cast_signed().saturating_sub_unsigned(proposed.0));
+        if self.samples.len() == SAMPLES {
+            self.samples.pop_front();
+        }
+        self.samples.push_back(now.0.cast_signed().saturating_sub_unsigned(proposed.0));
     }
 
     /// Returns how many milliseconds the local clock is ahead of the primary's. Negative if it is behind.
     pub(super) fn ahead_ms(&self) -> i64 {
-        self.0.iter().copied().min().unwrap_or(0)
+        let least = self.samples.iter().copied().min().unwrap_or(0);
+        if self.samples.len() < MIN_SAMPLES { least.min(0) } else { least }
     }
 }
 
@@ -34,10 +44,17 @@ mod tests {
     use super::*;
 
     #[test]
+    fn one_late_proposal_and_its_retransmissions_are_no_drift() {
+        let mut drift = Drift::default();
+        (0..SAMPLES).for_each(|_| drift.hear(Time(1000), Time(9000)));
+        assert_eq!(drift.ahead_ms(), 0);
+    }
+
+    #[test]
     fn late_proposals_are_no_drift_until_all_are_late() {
         let mut drift = Drift::default();
         drift.hear(Time(1000), Time(1002));
-        (1..SAMPLES).for_each(|_| drift.hear(Time(1000), Time(9000)));
+        (1..SAMPLES as u64).for_each(|n| drift.hear(Time(1000 + n), Time(9000 + n)));
         assert_eq!(drift.ahead_ms(), 2);
         drift.hear(Time(1000), Time(9000));
         assert_eq!(drift.ahead_ms(), 8000);

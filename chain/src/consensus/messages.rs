@@ -23,6 +23,7 @@ impl Engine {
                 // estimate.
                 if let Message::PrePrepare { proposal, vote } = verified.message()
                     && self.replica.doing() == "active"
+                    && proposal.sequence > self.replica.executed()
                     && (vote.vote.epoch, vote.vote.view) == (self.replica.epoch(), self.replica.view())
                 {
                     self.drift.hear(Time(proposal.time_ms), self.parts.clock.now());

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use wmall_ledger::{Transaction, encode};
+use wmall_transport::progress;
 
 use crate::network::{Peers, Request, Response};
 
@@ -38,7 +39,7 @@ pub(crate) async fn relay(peers: Arc<Peers>, transactions: Vec<Transaction>) -> 
         }
         None
     };
-    match tokio::time::timeout(LIMIT, asked).await {
+    match progress::timeout(LIMIT, asked).await {
         Ok(Some(again)) => {
             let wait = transactions.into_iter().zip(again).filter(|(_, again)| *again);
             wait.map(|(transaction, _)| transaction).collect()

@@ -103,6 +103,9 @@ impl Engine {
         let (sequence, state, change) = (block.sequence, block.state, block.change.clone());
         self.parts.metrics.execute(sequence);
         self.replica.set_wake_at(block.wake_at);
+        if block.has_checkpoint {
+            self.replica.request_checkpoint(sequence);
+        }
         let done = self.release(block);
         self.unload_done_batches(&done);
         self.step(Input::Executed { sequence, state, change, done });

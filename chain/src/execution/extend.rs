@@ -9,7 +9,10 @@ use std::sync::Arc;
 
 use wmall_archive::{StoredBatch, StoredBlock};
 use wmall_chain_runtime::Modules;
-use wmall_ledger::{Block, Executed, Outcome, Receipt, State, Transaction, execute_with, read_batch};
+use wmall_ledger::{
+    Block, Executed, Outcome, Reader, Receipt, State, Transaction, execute_with, has_extra_checkpoint,
+    read_batch,
+};
 use wmall_rbft::{Digest, Proposal, PublicKey, Sequence, SetChange, Time};
 
 use super::recent::RecentBlocks;
@@ -24,6 +27,7 @@ pub(crate) struct ExecutedBlock {
     pub(crate) sequence: Sequence,
     /// Digest of the state after the block.
     pub(crate) state: Digest,
+    pub(crate) has_checkpoint: bool,
     pub(crate) change: Option<SetChange>,
     /// When the next scheduled operation needs a block, if there is one.
     pub(crate) wake_at: Option<Time>,
@@ -71,6 +75,14 @@ impl Extender {
     /// memory.
     pub(crate) fn must_flush_state(&self, block: Sequence) -> bool {
         block.0.is_multiple_of(self.ledger.config.checkpoint_interval * MAX_UNFLUSHED_CHECKPOINTS)
+    }
+
+    /// Whether the next block has a checkpoint.
+    fn has_checkpoint(&self, block: &Block) -> Result<bool, RunError> {
+        let state = self.ledger.state();
+        let (protocol, _) = Reader(&*state).protocol()?;
+        Ok(block.sequence.0.is_multiple_of(self.ledger.config.checkpoint_interval)
+            || has_extra_checkpoint(protocol, block.transactions.len(), block.time.0 - state.head().time.0))
     }
 
     /// Waits until a block is durable, then makes it visible to clients. Must be called in block order.
@@ -127,6 +139,7 @@ impl Extender {
             let executed = execute_with(&Modules, below, &block, &crate::proofs::verify_in_parallel)?;
             (block, executed)
         };
+        let has_checkpoint = self.has_checkpoint(&block)?;
         if wanted.is_some_and(|wanted| wanted != header.hash()) {
             let why = format!(
                 "the local result of block {} differs from the one that a quorum certified",
@@ -165,13 +178,22 @@ impl Extender {
         let appending = self.ledger.blocks.begin(&stored)?;
         let StoredBlock { header, receipts, .. } = stored;
         let (sequence, time, batches) = (header.sequence, header.time, proposal.batches.clone());
-        let boundary = sequence.0.is_multiple_of(self.ledger.config.checkpoint_interval);
         // The mempool must learn of these transactions before the state shows their nonces as used.
         self.mempool.begin_block(sequence, &receipts);
-        let state = self.ledger.state_mut().add(&header, writes, boundary)?;
+        let state = self.ledger.state_mut().add(&header, writes, has_checkpoint)?;
         let is_fetched = false;
-        let block =
-            ExecutedBlock { sequence, state, change, wake_at, time, batches, lanes, is_fetched, skipped };
+        let block = ExecutedBlock {
+            sequence,
+            state,
+            has_checkpoint,
+            change,
+            wake_at,
+            time,
+            batches,
+            lanes,
+            is_fetched,
+            skipped,
+        };
         Ok(AddedBlock { appending, receipts, block })
     }
 }

@@ -31,6 +31,7 @@ const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
 /// The send queues and the current connection for one peer.
 pub(super) struct Link {
     pub(super) key: PublicKey,
+    pub(super) created: Instant,
     batch_log: Arc<BatchLog>,
     workers: Arc<Workers>,
     votes: Mutex<VoteQueue>,
@@ -52,7 +53,17 @@ impl Link {
         let (batches, added, refused_as_twin) = Default::default();
         let (votes, connection) = (Mutex::new(VoteQueue::new(max_bytes)), watch::Sender::new(None));
 
-        Self { key, batch_log, workers, votes, batches, added, connection, refused_as_twin }
+        Self {
+            key,
+            created: Instant::now(),
+            batch_log,
+            workers,
+            votes,
+            batches,
+            added,
+            connection,
+            refused_as_twin,
+        }
     }
 
     fn votes(&self) -> MutexGuard<'_, VoteQueue> {

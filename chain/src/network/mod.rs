@@ -36,9 +36,10 @@ use std::time::Duration;
 use tokio::sync::mpsc::Sender;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use wmall_chain_api::KeyFile;
+use wmall_chain_api::{Hex, KeyFile, LinkView};
 use wmall_proto::share::Bounds;
 use wmall_rbft::{Digest, PublicKey, To};
+use wmall_transport::progress;
 use wmall_transport::{Room, admit};
 
 use crate::storage::batch_log::BatchLog;
@@ -61,7 +62,7 @@ pub(crate) use self::wire::{MAX_SUBMITTED, Request, Response};
 
 /// Limits on incoming connections that have not completed the handshake, in total and per source address.
 const HANDSHAKE_LIMITS: Bounds = Bounds { room: 256, most: 128, kept: 64, first: 16, reserve: 0 };
-/// Timeout for a request to or from a peer.
+/// How long a request to or from a peer may make no progress.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A link, and the task that keeps it connected.
@@ -218,6 +219,16 @@ impl Peers {
         live.map(|reached| reached.link.key).collect()
     }
 
+    /// Returns the measurements of the connection to each validator.
+    pub(crate) fn links(&self) -> Vec<LinkView> {
+        let view = |reached: &PeerLink| LinkView {
+            key: Hex(reached.link.key),
+            age_ms: reached.link.created.elapsed().as_millis() as u64,
+            path: reached.link.connection().as_ref().map(wmall_transport::path_of),
+        };
+        lock(&self.links).values().filter(|reached| reached.addresses.is_some()).map(view).collect()
+    }
+
     /// Returns the keys of the connected followers.
     pub(crate) fn connected_followers(&self) -> Vec<PublicKey> {
         let links = lock(&self.links);
@@ -272,7 +283,7 @@ impl Peers {
             let stream = connection.open_bi().await.map_err(|e| e.to_string())?;
             ask(stream, request).await.map_err(|e| e.to_string())
         };
-        tokio::time::timeout(REQUEST_TIMEOUT, asked).await.map_err(|_| "the request timed out")?
+        progress::timeout(REQUEST_TIMEOUT, asked).await.map_err(|_| "the request timed out")?
     }
 
     /// Accepts and serves incoming connections until the endpoint is closed.

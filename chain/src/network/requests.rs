@@ -9,7 +9,7 @@ use wmall_ledger::encode;
 use wmall_rbft::PublicKey;
 
 use super::followers::Access;
-use super::wire::{Class, Request, read_request, write_frame};
+use super::wire::{Class, PROGRESS_BYTES, Request, read_request, write_frame};
 use super::{Peers, REQUEST_TIMEOUT};
 
 /// Stream priority of responses, lower than that of every message class.
@@ -24,25 +24,28 @@ impl Peers {
     ) {
         // Keep only one request and its response in memory per connection.
         let _turn = turn.lock().await;
-        let answered = async {
-            let Ok(request) = read_request(&mut receive).await else { return };
+        let making = async {
+            let request = read_request(&mut receive).await.ok()?;
             if matches!(request, Request::Submit(_))
                 && self.followers.access(from, &self.handles) < Access::ReadAndRelay
             {
-                return tracing::warn!(key = %Hex(*from), "rejected transactions from a peer that is not in `followers.allow`");
+                tracing::warn!(key = %Hex(*from), "rejected transactions from a peer that is not in `followers.allow`");
+                return None;
             }
             // Votes and batches have priority over blocks and snapshots.
             let _ = send.set_priority(RESPONSE_PRIORITY);
-            let Some(bytes) = self.make_response(request, (!self.is_member(from)).then_some(address)).await
-            else {
-                return;
-            };
+            self.make_response(request, (!self.is_member(from)).then_some(address)).await
+        };
+        let Ok(Some(bytes)) = tokio::time::timeout(REQUEST_TIMEOUT, making).await else { return };
+        // quinn does not show how much of a stream is acknowledged, so allow for the slowest accepted rate.
+        let limit = REQUEST_TIMEOUT * bytes.len().div_ceil(PROGRESS_BYTES) as u32;
+        let sending = async {
             if write_frame(&mut send, bytes).await.is_ok() {
                 let _ = send.finish();
                 let _ = send.stopped().await;
             }
         };
-        let _ = tokio::time::timeout(REQUEST_TIMEOUT, answered).await;
+        let _ = tokio::time::timeout(limit, sending).await;
     }
 
     /// Builds and encodes the response to a request. `follower` is the peer's source address if it is a

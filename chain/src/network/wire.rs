@@ -21,6 +21,8 @@ const MAX_FOLLOWER_MESSAGE: usize = 64 << 10;
 const MAX_BATCH_MESSAGE: usize = MAX_BATCH_BYTES + 256;
 /// Maximum size of a response in bytes, enough for the largest block.
 const MAX_RESPONSE: usize = 320 << 20;
+/// Bytes of a frame that count as progress. A faulty peer cannot hold up a catch-up with less per request timeout.
+pub(super) const PROGRESS_BYTES: usize = 1 << 20;
 /// Maximum initial allocation for a frame, in bytes. A batch of the usual size fits without reallocation.
 const INITIAL_FRAME_CAPACITY: usize = 272 << 10;
 
@@ -125,10 +127,15 @@ pub(super) async fn read_frame(stream: &mut RecvStream, max: usize) -> Result<Ve
         return Err(FrameError::Malformed(format!("it has {length} bytes, but the limit is {max}")));
     }
     let mut bytes = Vec::with_capacity(length.min(INITIAL_FRAME_CAPACITY));
+    let mut reported = 0;
     while bytes.len() < length {
         let left = length - bytes.len();
         let chunk = stream.read_chunk(left, true).await.map_err(|_| FrameError::Ended)?;
         bytes.extend_from_slice(&chunk.ok_or(FrameError::Ended)?.bytes);
+        if bytes.len() - reported >= PROGRESS_BYTES {
+            reported = bytes.len();
+            wmall_transport::progress::report();
+        }
     }
     Ok(bytes)
 }

@@ -9,9 +9,9 @@ use jsonrpsee::{Extensions, PendingSubscriptionSink};
 use serde_json::{Value, json};
 use wmall_chain_api::{
     AccountView, ActivityFilter, ActivityView, ApiCode, BlockView, Bytes, ChainApiServer, DecodedView,
-    EstimateView, Feed, Hex, HistoryView, LookupView, ModuleParameterView, ParametersView, PlaceView,
-    ProofView, ReportView, SeatView, SimulationView, Stage, StatusView, Subject, Submitted, TransactionState,
-    TransactionView, ValidatorsView,
+    EstimateView, Feed, Hex, HistoryView, LinkView, LookupView, ModuleParameterView, ParametersView,
+    PlaceView, ProofView, ReportView, SeatView, SimulationView, Stage, StatusView, Subject, Submitted,
+    TransactionState, TransactionView, ValidatorsView,
 };
 use wmall_chain_runtime::{Modules, QueryError};
 use wmall_ledger::{AccountId, AssetId, Reader, Runtime, TransactionId, account_key, encode, holding_key};
@@ -275,6 +275,10 @@ impl ChainApiServer for Api {
         found
             .map(Bytes)
             .ok_or_else(|| error(ApiCode::NotFound, "the requested checkpoint does not exist yet"))
+    }
+
+    async fn links(&self) -> RpcResult<Vec<LinkView>> {
+        Ok(self.node.peers.links())
     }
 
     async fn validators(&self) -> RpcResult<ValidatorsView> {

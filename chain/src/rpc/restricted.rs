@@ -8,9 +8,9 @@ use jsonrpsee::{Extensions, PendingSubscriptionSink};
 use serde_json::Value;
 use wmall_chain_api::{
     AccountView, ActivityFilter, ActivityView, ApiCode, BlockView, Bytes, ChainApiServer, DecodedView,
-    EntryView, EstimateView, Feed, Hex, HistoryView, LookupView, ModuleParameterView, ParametersView,
-    PlaceView, ProofView, ReportView, SimulationView, Stage, StatusView, Subject, Submitted, TokenRole,
-    TransactionView, ValidatorsView,
+    EntryView, EstimateView, Feed, Hex, HistoryView, LinkView, LookupView, ModuleParameterView,
+    ParametersView, PlaceView, ProofView, ReportView, SimulationView, Stage, StatusView, Subject, Submitted,
+    TokenRole, TransactionView, ValidatorsView,
 };
 use wmall_chain_runtime::members::{Offices, offices};
 use wmall_chain_runtime::{Audience, Sight, Viewer, audience_of_query, audience_of_supply};
@@ -228,6 +228,10 @@ impl ChainApiServer for Restricted {
 
     async fn checkpoint(&self, ends: Option<u64>) -> RpcResult<Bytes> {
         self.api.checkpoint(ends).await
+    }
+
+    async fn links(&self) -> RpcResult<Vec<LinkView>> {
+        self.api.links().await
     }
 
     async fn validators(&self) -> RpcResult<ValidatorsView> {

@@ -10,6 +10,7 @@ use async_trait::async_trait;
 use wmall_archive::{SegmentReader, StoredBlock};
 use wmall_ledger::StateError;
 use wmall_rbft::Sequence;
+use wmall_transport::progress;
 
 use super::ledger::Ledger;
 use crate::workers::{WorkerPool, Workers};
@@ -66,6 +67,6 @@ impl BlockReader {
         }
         let missing = || StateError(format!("block {height} is not available on this validator"));
         let read = self.pruned.as_ref().ok_or_else(missing)?.read(height, &self.ledger);
-        tokio::time::timeout(ARCHIVE_TIMEOUT, read).await.map_err(|_| missing())?.map(Some)
+        progress::timeout(ARCHIVE_TIMEOUT, read).await.map_err(|_| missing())?.map(Some)
     }
 }

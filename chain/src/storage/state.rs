@@ -31,7 +31,7 @@ const LEGACY_HEAD: &[u8] = b"h";
 const STABLE: &[u8] = b"c";
 const EPOCHS: u8 = b'e';
 /// Number of previous stable checkpoints that are kept in memory.
-const PREVIOUS_CHECKPOINTS_KEPT: usize = 64;
+const PREVIOUS_CHECKPOINTS_KEPT: usize = 640;
 
 /// The last block applied to a state.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -281,6 +281,12 @@ impl LedgerState {
             return Ok(Some(found.clone()));
         }
         Ok(self.ends()?.into_iter().map(|end| end.checkpoint).find(|c| c.sequence == sequence))
+    }
+
+    /// Returns the heights of the stable checkpoint and of those shortly before it.
+    pub(crate) fn recent_checkpoints(&self) -> Vec<Sequence> {
+        let stable = self.stable.iter().map(|stable| &stable.checkpoint);
+        self.former.iter().chain(stable).map(|checkpoint| checkpoint.sequence).collect()
     }
 
     /// Applies a block's writes. Returns the digest that identifies the resulting state: the checkpoint's

@@ -26,7 +26,7 @@ const PAUSE: Duration = Duration::from_millis(250);
 const FIRST_PEER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Minimum transfer rate of a peer, in bytes per second. A slower peer is abandoned once it has been waited
 /// on for `PATIENCE`.
-const MIN_BYTES_PER_SECOND: u64 = 128 << 10;
+const MIN_BYTES_PER_SECOND: u64 = 32 << 10;
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Measures a peer's transfer rate: the bytes received and the time spent waiting for them.

@@ -157,7 +157,9 @@ impl Recovery {
         buckets: &Buckets,
         ledger: &Ledger,
     ) -> Result<Fetched, ArchiveError> {
-        let fetched = tokio::time::timeout(SEGMENT_TIMEOUT, self.fetch_in_time(name, buckets, ledger)).await;
+        let fetched =
+            wmall_transport::progress::timeout(SEGMENT_TIMEOUT, self.fetch_in_time(name, buckets, ledger))
+                .await;
         fetched.unwrap_or(Err(ArchiveError::Late(SEGMENT_TIMEOUT)))
     }
 

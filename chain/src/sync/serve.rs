@@ -13,8 +13,7 @@ use crate::network::{Request, Response};
 use crate::status::ConsensusStatus;
 use crate::storage::ledger::Ledger;
 
-/// Size in bytes at which a response with blocks or file data is cut off. The last block may exceed it. The
-/// slowest accepted peer (see `peers.rs`) must be able to transfer this much within the request timeout.
+/// Size in bytes at which a response with blocks or file data is cut off. The last block may exceed it.
 const RESPONSE_BYTES: usize = 2 << 20;
 
 const RESPONSE_BLOCKS: u64 = 256;

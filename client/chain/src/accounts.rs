@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use jsonrpsee::core::client::Error as CallError;
 use jsonrpsee_ws_client::WsClient;
 use wmall_chain_api::{ApiCode, ChainApiClient, Hex, ProofView};
-use wmall_client_light::{ChainError, failed};
+use wmall_client_light::{ChainError, Connection, failed};
 use wmall_ledger::{
     AccountId, AccountPage, AccountProof, AssetId, CertifiedCheckpoint, Checkpoint, Holding, Key, KeyProof,
     account_key, decode, holding_key, prove, prove_key, state_root,
@@ -55,7 +55,7 @@ impl ChainClient {
     pub async fn holdings(&self, id: &AccountId) -> Result<(Vec<Holding>, u64), ChainError> {
         match self
             .network
-            .inquire(self.any().await?, |client| async move { self.holdings_at(&client, id).await })
+            .inquire(self.nearest().await?, |client| async move { self.holdings_at(&client, id).await })
             .await
         {
             Err(why) if self.has_no_checkpoint(&why).await => {
@@ -78,7 +78,7 @@ impl ChainClient {
         from: Option<Key>,
     ) -> Result<(AccountPage, u64), ChainError> {
         self.network
-            .inquire(self.any().await?, |client| async move { self.page_at(&client, id, from).await })
+            .inquire(self.nearest().await?, |client| async move { self.page_at(&client, id, from).await })
             .await
     }
 
@@ -122,12 +122,12 @@ impl ChainClient {
     /// Reads an account's balance of `asset`, or its keys and nonces if `asset` is `None`.
     pub(crate) async fn entry(
         &self,
-        first: WsClient,
+        first: Connection,
         id: &AccountId,
         asset: Option<AssetId>,
     ) -> Result<Entry, ChainError> {
         let key = &asset.map_or_else(|| account_key(id), |asset| holding_key(id, asset));
-        let request = |client: WsClient| async move {
+        let request = |client: Connection| async move {
             let view = client.entry_proof((*id).into(), asset.map(|asset| asset.0)).await.map_err(failed)?;
             self.entry_of(&client, &view, key).await
         };

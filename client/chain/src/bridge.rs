@@ -102,7 +102,7 @@ impl ChainClient {
     ) -> Result<bool, ChainError> {
         let (id, epoch) = (peer.network.genesis.id().0.0, certified.checkpoint.epoch.0);
         let known = self.peer(&id).await?.epoch;
-        let (_, ends) = peer.network.light_at(&peer.any().await?, epoch).await?;
+        let (_, ends) = peer.network.light_at(&*peer.nearest().await?, epoch).await?;
         for end in ends.iter().filter(|end| (known..epoch).contains(&end.checkpoint.epoch.0)) {
             // This fails if another relay was faster. Any other failure shows in the next step.
             self.act(key, Act::Follow { peer: id, checkpoint: encode(end) }.body()).await?;

@@ -12,7 +12,7 @@ use wmall_chain_api::{
 };
 use wmall_chain_base::ChainConfig;
 use wmall_chain_runtime::Sections;
-use wmall_client_light::{ChainError, Network, failed};
+use wmall_client_light::{ChainError, Connection, Network, failed};
 use wmall_ledger::{CertifiedCheckpoint, FinalReceipt, Genesis, decode};
 use wmall_proto::Address;
 use wmall_rbft::Zip215;
@@ -47,8 +47,8 @@ impl Following {
     }
 }
 
-/// A client of the ledger. It holds no connection: each call connects to a validator and fails over to
-/// others.
+/// A client of the ledger. It keeps a few connections open, reads from the nearest validator, and fails over
+/// to others.
 ///
 /// Results described as *proven* are verified against a checkpoint signed by a quorum. Other results are one
 /// validator's unverified report. F is the number of faulty validators that the chain tolerates:
@@ -118,15 +118,17 @@ impl ChainClient {
 
     /// Connects to the first up-to-date validator that responds, starting at index `first`. Falls back to a
     /// lagging validator.
-    pub(crate) async fn connect(&self, first: usize) -> Result<WsClient, ChainError> {
+    pub(crate) async fn connect(&self, first: usize) -> Result<Connection, ChainError> {
         self.network.choose(first, |_| 0).await
     }
 
     /// Connects to a validator whose transaction index covers all blocks from `from` on, or else to the one
     /// that lacks the fewest blocks.
-    pub(crate) async fn indexed(&self, from: PlaceView) -> Result<WsClient, ChainError> {
+    pub(crate) async fn indexed(&self, from: PlaceView) -> Result<Connection, ChainError> {
         let lacking = |first: u64| first.saturating_sub(from.height.max(1));
-        self.network.choose(0, |status| status.first_indexed.map_or(u64::MAX, lacking)).await
+        self.network
+            .choose(self.network.nearest().await, |status| status.first_indexed.map_or(u64::MAX, lacking))
+            .await
     }
 
     /// Connects to any validator, preferably an up-to-date one, for raw RPC calls. Their responses are not
@@ -136,7 +138,12 @@ impl ChainClient {
     ///
     /// Only the [common errors](ChainClient#errors).
     pub async fn any(&self) -> Result<WsClient, ChainError> {
-        self.connect(0).await
+        self.network.dialer.detach(self.nearest().await?)
+    }
+
+    /// Connects to the nearest up-to-date validator.
+    pub(crate) async fn nearest(&self) -> Result<Connection, ChainError> {
+        self.connect(self.network.nearest().await).await
     }
 
     /// Like [`Self::any`], and prefers a validator that indexes the whole chain and has reached `final_height`.
@@ -149,7 +156,7 @@ impl ChainClient {
             let unindexed = status.first_indexed.map_or(u64::MAX, |first| first.saturating_sub(1));
             unindexed.saturating_add(final_height.saturating_sub(status.final_height))
         };
-        self.network.choose(0, lacks).await
+        self.network.dialer.detach(self.network.choose(self.network.nearest().await, lacks).await?)
     }
 
     /// Returns the block at `height`, or the latest block for `None`, unverified. [`Self::export`] returns a
@@ -169,7 +176,10 @@ impl ChainClient {
     /// ```
     pub async fn block(&self, height: Option<u64>) -> Result<BlockView, ChainError> {
         self.network
-            .inquire(self.any().await?, |client| async move { client.block(height).await.map_err(failed) })
+            .inquire(
+                self.nearest().await?,
+                |client| async move { client.block(height).await.map_err(failed) },
+            )
             .await
     }
 
@@ -211,7 +221,7 @@ impl ChainClient {
     ///
     /// [`ChainError::Refused`] if no reachable validator has a transaction index.
     pub async fn follow(&self, of: Subject, from: PlaceView) -> Result<Following, ChainError> {
-        let client = self.indexed(from).await?;
+        let client = self.network.dialer.detach(self.indexed(from).await?)?;
         let entries = client.follow_history(of, from).await.map_err(failed)?;
         Ok(Following { entries, next: from, _client: client })
     }
@@ -222,7 +232,7 @@ impl ChainClient {
     ///
     /// Only the [common errors](ChainClient#errors).
     pub async fn validators(&self) -> Result<ValidatorsView, ChainError> {
-        self.any().await?.validators().await.map_err(failed)
+        self.nearest().await?.validators().await.map_err(failed)
     }
 
     /// Returns the chain parameters in force, as one validator reports them.
@@ -231,12 +241,17 @@ impl ChainClient {
     ///
     /// Only the [common errors](ChainClient#errors).
     pub async fn parameters(&self) -> Result<ParametersView, ChainError> {
-        self.any().await?.parameters().await.map_err(failed)
+        self.nearest().await?.parameters().await.map_err(failed)
     }
 
     /// Queries every configured validator, and returns each address with its status or error.
     pub async fn statuses(&self) -> Vec<(Address, Result<StatusView, ChainError>)> {
         self.network.statuses().await
+    }
+
+    /// Asks every configured validator for its links to the others.
+    pub async fn links(&self) -> wmall_client_light::ChainLinks {
+        self.network.links().await
     }
 
     /// Changes a setting of one validator until it restarts or reloads its configuration.

@@ -169,7 +169,7 @@ impl ChainClient {
             (self.network.final_up_to(self.newest_final().await.unwrap_or(0)).await?, 0u64);
         for _ in 0..MAX_PAGES {
             let query = json!({ "notes": { "owner": owner, "from": from.to_string() } });
-            let page = wmall_chain_api::ChainApiClient::query(&client, "shielded".into(), query)
+            let page = wmall_chain_api::ChainApiClient::query(&*client, "shielded".into(), query)
                 .await
                 .map_err(wmall_client_light::failed)?;
             let page: Vec<HiddenNote> =

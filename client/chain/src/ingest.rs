@@ -128,7 +128,7 @@ impl ChainClient {
         let mut moved = Instant::now();
         loop {
             let before = found.len();
-            from = parts.find(&self.indexed(from).await?, from, &mut found).await?;
+            from = parts.find(&*self.indexed(from).await?, from, &mut found).await?;
             parts.check_unchanged()?;
             progress(found.len() as u64 * PART as u64);
             let missing: Vec<u32> = (0..parts.count).filter(|number| !found.contains_key(number)).collect();

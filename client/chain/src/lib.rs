@@ -53,6 +53,6 @@ pub use settlement::StatementProof;
 pub use signing::Provable;
 pub use wmall_chain_base::{ChainAccess, ChainConfig};
 pub use wmall_client_light::{
-    CHAIN_CHECKS, CHAIN_PROMISES, ChainError, ChainPromise, chain_health, finding_codes, halt_of,
+    CHAIN_CHECKS, CHAIN_PROMISES, ChainError, ChainLinks, ChainPromise, chain_health, finding_codes, halt_of,
     harm_of_deletion, harm_of_membership, harm_of_stop,
 };

@@ -14,7 +14,7 @@ use wmall_chain_runtime::points::{PROGRAMS, Program};
 use wmall_chain_runtime::private::{PrivateRecord, RECORDS, record_position};
 use wmall_chain_runtime::reserve::{BASKET, GATEWAYS, Gateway, Listing};
 use wmall_chain_runtime::settlement::{DEPOSITS, Deposit, STATEMENTS, Statement, statement_position};
-use wmall_client_light::{ChainError, failed};
+use wmall_client_light::{ChainError, Connection, failed};
 use wmall_ledger::{
     ASSET_TERMS, AccountId, Asset, AssetId, AssetTerms, CertifiedCheckpoint, FinalReceipt, Genesis, Header,
     Holding, Key, KeyProof, LightClient, Position, Transaction, TransactionId, asset_key, decode, encode,
@@ -223,7 +223,7 @@ impl ChainClient {
     ///
     /// [`ChainError::NotFound`] if a block or transaction is not final.
     pub async fn proof_file(&self, claims: &[Claim]) -> Result<Vec<u8>, ChainError> {
-        let request = |client: WsClient| async move {
+        let request = |client: Connection| async move {
             let mut all = Vec::new();
             for claim in claims {
                 all.push(evidence(&client, *claim).await?);
@@ -233,6 +233,6 @@ impl ChainClient {
             let file = [MAGIC, &encode(&(ends, all))].concat();
             verify_proof_file(&file, &self.network.genesis).map(|_| file)
         };
-        self.network.inquire(self.any().await?, request).await
+        self.network.inquire(self.nearest().await?, request).await
     }
 }

@@ -7,7 +7,7 @@ use jsonrpsee::core::client::Error as CallError;
 use jsonrpsee_ws_client::WsClient;
 use tokio::time::timeout;
 use wmall_chain_api::{Bytes, ChainApiClient, Hex, RefusalCode, Stage, StatusView};
-use wmall_client_light::{ChainError, QUICK_CALL_TIMEOUT, failed};
+use wmall_client_light::{ChainError, Connection, QUICK_CALL_TIMEOUT, failed};
 use wmall_ledger::{AccountId, FinalReceipt, OrderedTransaction, Transaction, TransactionId, decode, encode};
 use wmall_proto::Address;
 use wmall_rbft::Zip215;
@@ -189,7 +189,7 @@ impl ChainClient {
         validator: &Address,
         tries: usize,
         patience: Duration,
-    ) -> Result<(WsClient, StatusView), ChainError> {
+    ) -> Result<(Connection, StatusView), ChainError> {
         let count = self.network.validators.len();
         // Give the last validator of a round more time, because all of them may be slow.
         let limit = if (tries + 1).is_multiple_of(count) { patience } else { QUICK_CALL_TIMEOUT };
@@ -200,6 +200,9 @@ impl ChainClient {
             let why =
                 if status.is_behind() { "is lagging behind the other validators" } else { "has no seat" };
             return Err(ChainError::Refused(format!("{validator} {why}")));
+        }
+        if tries + 1 < count && status.is_cut_off() {
+            return Err(ChainError::Refused(format!("{validator} reaches too few other validators")));
         }
         Ok((client, status))
     }

@@ -1,11 +1,10 @@
 //! Reads a merchant's deposit and statements, and proves a statement to a third party.
 
 use bincode::{Decode, Encode};
-use jsonrpsee_ws_client::WsClient;
 use wmall_chain_api::{ChainApiClient, Hex};
 use wmall_chain_runtime::members::Member;
 use wmall_chain_runtime::settlement::{DEPOSITS, Deposit, STATEMENTS, Statement, statement_position};
-use wmall_client_light::{ChainError, failed};
+use wmall_client_light::{ChainError, Connection, failed};
 use wmall_ledger::{CertifiedCheckpoint, Genesis, KeyProof, LightClient, Position, decode};
 use wmall_rbft::Zip215;
 
@@ -67,7 +66,7 @@ impl ChainClient {
         period: u32,
     ) -> Result<StatementProof, ChainError> {
         let key = &STATEMENTS.key(&statement_position(merchant.id, period));
-        let request = |client: WsClient| async move {
+        let request = |client: Connection| async move {
             let view = client.state_proof(Hex(*key)).await.map_err(failed)?;
             self.entry_of(&client, &view, key).await?;
             let checkpoint: CertifiedCheckpoint = decode(&view.checkpoint.0)?;
@@ -80,6 +79,6 @@ impl ChainClient {
                 proof: decode(&view.proof.0)?,
             })
         };
-        self.network.inquire(self.any().await?, request).await
+        self.network.inquire(self.nearest().await?, request).await
     }
 }

@@ -11,7 +11,7 @@ use std::sync::{Arc, LazyLock};
 use jsonrpsee_ws_client::WsClient;
 use wmall_base::{clock, random};
 use wmall_chain_api::{Bytes, ChainApiClient, KeyFile};
-use wmall_client_light::{ChainError, failed};
+use wmall_client_light::{ChainError, Connection, failed};
 use wmall_ledger::{
     Account, AccountId, Body, CertifiedCheckpoint, MAX_VALID_MS, Signed, Transaction, Unsigned, council,
     decode, encode,
@@ -101,24 +101,31 @@ impl ChainClient {
         action: &Provable,
         lane: u8,
     ) -> Result<Prepared, ChainError> {
-        let request = |client: WsClient| async move {
-            let anchor = client.checkpoint(None).await.ok().and_then(|bytes| decode(&bytes.0).ok());
-            let until = unique_time(chain_time(&client).await? + VALID_MS);
+        let request = |client: Connection| async move {
+            let until = clock::now_ms() + VALID_MS;
             let unsigned =
                 Unsigned::new(&self.network.genesis.id(), key.account(), 0, until, action.body.clone());
-            let nonces = client.account(key.account().into(), None).await.map_err(failed)?.nonces;
-            let nonce = nonces.get(usize::from(lane)).copied().unwrap_or(0);
             let sponsor = sponsor.filter(|sponsor| sponsor.public() != key.public());
             let signers = || [key].into_iter().chain(sponsor);
             let (fee_payer, signatures) = (sponsor.map(KeyFile::account), signers().count() as u8);
-            let unsigned = Unsigned { lane, nonce, fee_payer, signatures, ..unsigned };
+            let unsigned = Unsigned { lane, fee_payer, signatures, ..unsigned };
             // Placeholder signatures are enough for an estimate, and no validator can execute the draft.
             let mut signatures: Vec<_> =
                 signers().map(|key| Signed { key: key.public(), signature: [0; 64] }).collect();
             signatures.sort_by_key(|signed| signed.key);
             let mut transaction = Transaction { unsigned, signatures };
-            let fee = client.estimate(Bytes(encode(&transaction))).await.map_err(failed)?.fee;
-            transaction.unsigned.max_fee = fee.saturating_mul(2);
+            // The estimate ignores the nonce and the expiry time, so all four calls share one round trip.
+            let (anchor, time, account, estimate) = tokio::join!(
+                client.checkpoint(None),
+                chain_time(&client),
+                client.account(key.account().into(), None),
+                client.estimate(Bytes(encode(&transaction))),
+            );
+            let anchor = anchor.ok().and_then(|bytes| decode(&bytes.0).ok());
+            transaction.unsigned.valid_until_ms = unique_time(time? + VALID_MS);
+            transaction.unsigned.nonce =
+                account.map_err(failed)?.nonces.get(usize::from(lane)).copied().unwrap_or(0);
+            transaction.unsigned.max_fee = estimate.map_err(failed)?.fee.saturating_mul(2);
             action.prove(&mut transaction.unsigned)?;
             signers().for_each(|key| key.add_to(&mut transaction));
             Ok(Prepared { transaction, anchor })
@@ -146,7 +153,7 @@ impl ChainClient {
     /// higher.
     pub async fn draft_in_lane(&self, body: Body, lane: u8) -> Result<Transaction, ChainError> {
         let (_, signatures) = self.council().await?;
-        let client = self.any().await?;
+        let client = self.nearest().await?;
         let view = client.account(council().into(), None).await.map_err(failed)?;
         let nonce = view.nonces.get(usize::from(lane)).copied();
         let nonce = nonce.ok_or_else(|| ChainError::Refused(format!("lane {lane} does not exist")))?;
@@ -188,12 +195,12 @@ impl ChainClient {
         for account in std::collections::BTreeSet::from_iter(
             [sender].into_iter().chain(action.cosigner).chain(fee_payer),
         ) {
-            let known = self.entry(self.any().await?, &account, None).await?.0;
+            let known = self.entry(self.nearest().await?, &account, None).await?.0;
             signatures +=
                 known.map(|bytes| decode::<Account>(&bytes)).transpose()?.map_or(1, |known| known.keys().1);
         }
         let (client, fees) =
-            (self.any().await?, wmall_ledger::Parameters::from(&self.parameters().await?).fees);
+            (self.nearest().await?, wmall_ledger::Parameters::from(&self.parameters().await?).fees);
         let nonces = client.account(sender.into(), None).await.map_err(failed)?.nonces;
         let until = unique_time(chain_time(&client).await? + MAX_VALID_MS - VALID_MS - SLOTS);
         let unsigned = Unsigned::new(
@@ -224,7 +231,7 @@ impl ChainClient {
     ///
     /// Only the [common errors](ChainClient#errors).
     pub async fn keys_of(&self, account: &AccountId) -> Result<Option<Vec<PublicKey>>, ChainError> {
-        let (account, _) = self.entry(self.any().await?, account, None).await?;
+        let (account, _) = self.entry(self.nearest().await?, account, None).await?;
         Ok(account
             .map(|bytes| decode::<Account>(&bytes))
             .transpose()?
@@ -237,7 +244,7 @@ impl ChainClient {
     ///
     /// [`ChainError::NotFound`] if the chain has no council.
     pub async fn council(&self) -> Result<(Vec<PublicKey>, u8), ChainError> {
-        let (account, _) = self.entry(self.any().await?, &council(), None).await?;
+        let (account, _) = self.entry(self.nearest().await?, &council(), None).await?;
         let account = account.ok_or_else(|| ChainError::NotFound("the chain has no council".into()))?;
         let account: Account = decode(&account)?;
         let (keys, threshold) = account.keys();

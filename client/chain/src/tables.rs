@@ -6,7 +6,7 @@ use serde_json::Value;
 use wmall_chain_api::{ChainApiClient, Hex, ModuleParameterView};
 use wmall_chain_runtime::issuers::AssetInfo;
 use wmall_chain_runtime::payments::{REFERENCES, Referenced};
-use wmall_client_light::{ChainError, QUICK_CALL_TIMEOUT, failed};
+use wmall_client_light::{ChainError, Connection, QUICK_CALL_TIMEOUT, failed};
 use wmall_ledger::{
     ASSET_TERMS, AccountId, AssetId, CertifiedCheckpoint, HOLDS, HoldTerms, Key, KeyProof, Position, SYMBOLS,
     Table, TableKey, asset_key, decode,
@@ -36,11 +36,11 @@ impl ChainClient {
     /// Reads a proven value. With `recheck`, an absent one is read again from the most advanced validator, because
     /// it may just have been written through another one.
     async fn value<V: Decode<()>>(&self, key: &Key, recheck: bool) -> Result<Option<V>, ChainError> {
-        let request = |client: jsonrpsee_ws_client::WsClient| async move {
+        let request = |client: Connection| async move {
             let view = client.state_proof(Hex(*key)).await.map_err(failed)?;
             self.entry_of(&client, &view, key).await
         };
-        let (mut value, state) = match self.network.inquire(self.any().await?, request).await {
+        let (mut value, state) = match self.network.inquire(self.nearest().await?, request).await {
             Err(why) if self.has_no_checkpoint(&why).await => self.entry_at_genesis(key)?,
             found => found?,
         };
@@ -60,7 +60,7 @@ impl ChainClient {
 
     /// Returns the proof of a state key with the highest certified checkpoint that any validator gives.
     pub(crate) async fn newest_entry(&self, key: &Key) -> Result<ProvenEntry, ChainError> {
-        let request = |client: jsonrpsee_ws_client::WsClient| async move {
+        let request = |client: Connection| async move {
             let view = client.state_proof(Hex(*key)).await.map_err(failed)?;
             let (value, _) = self.entry_of(&client, &view, key).await?;
             Ok(((decode(&view.checkpoint.0)?, decode(&view.proof.0)?), value))
@@ -72,7 +72,7 @@ impl ChainClient {
         let all = join_all(self.network.validators.iter().map(of)).await.into_iter().flatten();
         match all.max_by_key(|((certified, _), _)| certified.checkpoint.sequence) {
             Some(newest) => Ok(newest),
-            None => self.network.inquire(self.any().await?, request).await,
+            None => self.network.inquire(self.nearest().await?, request).await,
         }
     }
 
@@ -164,7 +164,7 @@ impl ChainClient {
     ///
     /// [`ChainError::Refused`] if the query is invalid.
     pub async fn query(&self, module: &str, query: Value) -> Result<Value, ChainError> {
-        self.any().await?.query(module.into(), query).await.map_err(failed)
+        self.nearest().await?.query(module.into(), query).await.map_err(failed)
     }
 
     /// Like [`Self::query`], and decodes the response.
@@ -187,6 +187,6 @@ impl ChainClient {
     ///
     /// [`ChainError::Refused`] if the validator's release has none.
     pub async fn module_parameters(&self) -> Result<Vec<ModuleParameterView>, ChainError> {
-        self.any().await?.module_parameters().await.map_err(failed)
+        self.nearest().await?.module_parameters().await.map_err(failed)
     }
 }

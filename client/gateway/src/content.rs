@@ -17,11 +17,13 @@ use wmall_client_store::{Client, ClientError, Opener, SealKeys, content_size};
 use wmall_manifest::Manifest;
 use wmall_proto::challenge::LEAF;
 use wmall_proto::{ChunkId, PoolId};
+use wmall_transport::progress::Progress;
 
 use crate::error::IntoS3;
 use crate::memory::{self, Lease, Memory};
 
-/// Timeout for a chunk. It is shorter than the read timeouts of S3 clients, so that they get a status code.
+/// How long a download waits while no read makes progress. It is shorter than the read timeouts of S3 clients, so that
+/// they get a status code.
 const READ_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long a download that has begun waits for memory before it is cut off.
 const RESUME_WAIT: Duration = Duration::from_secs(50);
@@ -62,6 +64,8 @@ fn cache(bytes: u64) -> Cache<Key, Bytes, BySize> {
 pub(crate) struct Content {
     cache: Cache<Key, Bytes, BySize>,
     memory: Memory,
+    /// Progress of all reads. A download may wait for a chunk that another download reads.
+    reads: Progress,
 }
 
 /// Bytes that count against the memory budget until they are sent.
@@ -137,7 +141,7 @@ impl Download {
         let mut bytes = match part {
             Either::Left(bytes) => bytes,
             Either::Right(task) => {
-                let Ok(joined) = tokio::time::timeout(READ_TIMEOUT, task).await else {
+                let Ok(joined) = self.content.reads.timeout(READ_TIMEOUT, task).await else {
                     tracing::warn!(name: "a_gateway_request_failed", file = %self.file.id(), "timed out reading a chunk; check the file with `wmall verify`");
                     return Err(s3_error!(SlowDown, "the object's data cannot be read now; try again later"));
                 };
@@ -172,7 +176,7 @@ impl Download {
             if by_leaves && let Some(bytes) = content.leaves(&client, (pool, &file, number), &within).await {
                 return Ok(bytes);
             }
-            let reading = client.read_chunk(pool, &file, number);
+            let reading = content.reads.track(client.read_chunk(pool, &file, number));
             Ok(content.cache.get_or_insert_async(&(id, None), reading).await?.slice(within))
         })))
     }
@@ -192,7 +196,7 @@ pub(crate) fn body<E: std::error::Error + Send + Sync + 'static>(
 
 impl Content {
     pub(crate) fn new(bytes: u64, memory: Memory) -> Self {
-        Self { cache: cache(bytes), memory }
+        Self { cache: cache(bytes), memory, reads: Progress::default() }
     }
 
     /// Streams a range that lies within a file, which `client` has just looked up. With `keys`, the file is decrypted,

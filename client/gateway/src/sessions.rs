@@ -1,6 +1,6 @@
 //! Caches access keys, each with a client that acts for it. Requests with the same key share that client's batches.
 
-use std::sync::Arc;
+use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use quick_cache::sync::Cache;
@@ -12,7 +12,8 @@ use wmall_proto::access_key::{KeyGrant, KeyId};
 
 use crate::error::{from_cluster, gateway_rejected};
 
-/// How long a key is used without asking the metadata nodes. They check it on every request as well.
+/// How long a key is used without asking the metadata nodes. They check it on every request as well. A key
+/// that is in use is looked up again in the background.
 const KEY_TTL: Duration = Duration::from_secs(1);
 const MAX_KEYS: usize = 4096;
 /// Maximum concurrent lookups, so that requests with invented keys cannot flood the metadata nodes.
@@ -28,13 +29,32 @@ pub(crate) struct Session {
 }
 
 /// The last successful lookup of a key, and when it started.
-type Entry = Mutex<Option<(Instant, Arc<Session>)>>;
+type Lookup = Option<(Instant, Arc<Session>)>;
+
+#[derive(Default)]
+struct Entry {
+    last: std::sync::Mutex<Lookup>,
+    looking_up: Mutex<()>,
+}
+
+impl Entry {
+    fn last(&self) -> MutexGuard<'_, Lookup> {
+        self.last.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn younger_than(&self, age: Duration) -> Option<Arc<Session>> {
+        self.last()
+            .as_ref()
+            .filter(|(started, _)| started.elapsed() < age)
+            .map(|(_, session)| session.clone())
+    }
+}
 
 pub(crate) struct Sessions {
     store: Client,
     pub(crate) anonymous: Client,
     keys: Cache<KeyId, Arc<Entry>>,
-    lookups: Semaphore,
+    lookups: Arc<Semaphore>,
 }
 
 impl Sessions {
@@ -43,35 +63,52 @@ impl Sessions {
             anonymous: store.acting_for(None),
             store,
             keys: Cache::new(MAX_KEYS),
-            lookups: Semaphore::new(MAX_LOOKUPS),
+            lookups: Arc::new(Semaphore::new(MAX_LOOKUPS)),
         }
     }
 
     pub(crate) async fn get(&self, key: &str) -> S3Result<Arc<Session>> {
-        let invalid = || {
-            s3_error!(
-                InvalidAccessKeyId,
-                "the access key is unknown, expired, revoked, or on hold after a restore; ask the operator"
-            )
-        };
-        let id: KeyId = key.parse().map_err(|_| invalid())?;
+        let id: KeyId = key.parse().map_err(|_| invalid_key())?;
         let entry = self.keys.get_or_insert_with(&id, || Ok::<_, s3s::S3Error>(Arc::default()))?;
-        let looking_up = async {
-            let mut entry = entry.lock().await;
-            if let Some((_, session)) = entry.as_ref().filter(|(at, _)| at.elapsed() < KEY_TTL) {
-                return Ok(session.clone());
+        let Some(session) = entry.younger_than(KEY_TTL) else { return self.look_up(id, entry).await };
+        if entry.younger_than(KEY_TTL / 2).is_none() && entry.looking_up.try_lock().is_ok() {
+            tokio::spawn(self.look_up(id, entry));
+        }
+        Ok(session)
+    }
+
+    fn look_up(&self, id: KeyId, entry: Arc<Entry>) -> impl Future<Output = S3Result<Arc<Session>>> + use<> {
+        let store = self.store.clone();
+        let lookups = self.lookups.clone();
+        let outdated = entry.last().as_ref().map(|(started, _)| *started);
+        let looking_up = Box::pin(async move {
+            let _one_at_a_time = entry.looking_up.lock().await;
+            let is_renewed = entry.last().as_ref().map(|(started, _)| *started) != outdated;
+            if let Some(session) = entry.younger_than(2 * KEY_TTL).filter(|_| is_renewed) {
+                return Ok(session);
             }
-            let (_permit, started) = (self.lookups.acquire().await, Instant::now());
-            let grant = self.store.look_up_key(id).await.map_err(|error| match error.code() {
-                ErrorCode::NotFound => invalid(),
+            let _permit = lookups.acquire().await;
+            let started = Instant::now();
+            let grant = store.look_up_key(id).await.map_err(|error| match error.code() {
+                ErrorCode::NotFound => invalid_key(),
                 ErrorCode::Denied => gateway_rejected(),
                 _ => from_cluster(&error),
             })?;
+            let mut last = entry.last();
             let client =
-                entry.take().map_or_else(|| self.store.acting_for(Some(id)), |(_, old)| old.client.clone());
-            Ok(entry.insert((started, Arc::new(Session { id, grant, client }))).1.clone())
-        };
-        let found = tokio::time::timeout(LOOKUP_TIMEOUT, looking_up).await;
-        found.map_err(|_| s3_error!(SlowDown, "the access key cannot be checked now; try again later"))?
+                last.take().map_or_else(|| store.acting_for(Some(id)), |(_, old)| old.client.clone());
+            Ok(last.insert((started, Arc::new(Session { id, grant, client }))).1.clone())
+        });
+        async {
+            let found = tokio::time::timeout(LOOKUP_TIMEOUT, looking_up).await;
+            found.map_err(|_| s3_error!(SlowDown, "the access key cannot be checked now; try again later"))?
+        }
     }
+}
+
+fn invalid_key() -> s3s::S3Error {
+    s3_error!(
+        InvalidAccessKeyId,
+        "the access key is unknown, expired, revoked, or on hold after a restore; ask the operator"
+    )
 }

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use jsonrpsee::core::client::Error as CallError;
 use jsonrpsee_ws_client::{HeaderMap, HeaderValue, WsClient, WsClientBuilder};
@@ -17,14 +17,18 @@ use wmall_proto::Address;
 use wmall_proto::address::Host;
 
 use crate::error::{ChainError, failed};
+use crate::pool::{Connection, Pool, Pooled};
 use crate::rpc::LightApiClient;
 
 /// Timeout for each step of establishing a connection.
 pub(crate) const DIAL: Duration = Duration::from_secs(3);
 /// Timeout for a call that does not wait for a block. After it, the client tries the next validator.
 pub const QUICK_CALL_TIMEOUT: Duration = Duration::from_secs(5);
-/// Connect timeout for each IP address that a host name resolves to.
+/// Connect timeout for each IP address that a host name resolves to, except the last.
 const PER_ADDRESS_TIMEOUT: Duration = Duration::from_secs(1);
+/// Timeout for the status on a connection that a NAT or a restart may have broken.
+const REUSE_TIMEOUT: Duration = Duration::from_secs(2);
+const STATUS_LIFE: Duration = Duration::from_secs(1);
 /// Maximum size of a response in bytes. Validators send nothing larger.
 const MAX_RESPONSE_BYTES: u32 = 64 << 20;
 
@@ -36,13 +40,14 @@ pub struct Dialer {
     /// The id of the client's chain, and the directory of its genesis.
     chain: Hex,
     genesis: PathBuf,
+    pool: Pool,
 }
 
 impl Dialer {
     /// Creates a dialer, loading the CA certificates and token that `config` names.
     pub(crate) fn new(config: &ChainConfig, chain: Hex, timeout: Duration) -> Result<Self, ChainError> {
         let tls = config.access.as_ref().map(load).transpose()?;
-        Ok(Self { timeout, tls, chain, genesis: config.genesis.clone() })
+        Ok(Self { timeout, tls, chain, genesis: config.genesis.clone(), pool: Pool::default() })
     }
 
     /// Rejects the status of a validator whose chain id differs from that of the client's genesis.
@@ -53,20 +58,53 @@ impl Dialer {
         }
     }
 
-    /// Connects to a validator and fetches its status. Waits for the status up to `limit`, but at least
-    /// [`QUICK_CALL_TIMEOUT`].
+    /// Connects to a validator, or reuses a connection, and fetches its status. Waits for the status up to `limit`, but
+    /// at least [`QUICK_CALL_TIMEOUT`].
     pub async fn dial_with_status(
         &self,
         validator: &Address,
         limit: Duration,
-    ) -> Result<(WsClient, StatusView), ChainError> {
-        let client = self.dial(validator).await?;
+    ) -> Result<(Connection, StatusView), ChainError> {
+        if let Some(Pooled { connection, .. }) = self.pool.unused(validator) {
+            self.pool.remove(&connection);
+            if let Ok(checked) = self.check(validator, connection, REUSE_TIMEOUT).await {
+                return Ok(checked);
+            }
+        }
+        self.check(validator, Arc::new(self.dial(validator).await?), limit.max(QUICK_CALL_TIMEOUT)).await
+    }
+
+    /// Like [`Self::dial_with_status`], but the status of a remote validator may be a second old.
+    pub(crate) async fn dial_with_recent_status(
+        &self,
+        validator: &Address,
+        limit: Duration,
+    ) -> Result<(Connection, StatusView), ChainError> {
+        let is_recent = |pooled: &Pooled| pooled.checked.elapsed() < STATUS_LIFE && !validator.is_loopback();
+        match self.pool.unused(validator).filter(is_recent) {
+            Some(pooled) => Ok((pooled.connection, pooled.status)),
+            None => Box::pin(self.dial_with_status(validator, limit)).await,
+        }
+    }
+
+    async fn check(
+        &self,
+        validator: &Address,
+        connection: Connection,
+        limit: Duration,
+    ) -> Result<(Connection, StatusView), ChainError> {
         let late = |_| ChainError::Unreachable(format!("{validator}: timed out"));
-        let status = tokio::time::timeout(limit.max(QUICK_CALL_TIMEOUT), client.status())
-            .await
-            .map_err(late)?
-            .map_err(failed)?;
-        Ok((client, self.same_chain(status)?))
+        let status = tokio::time::timeout(limit, connection.status()).await.map_err(late)?.map_err(failed)?;
+        let status = self.same_chain(status)?;
+        let pooled = Pooled { validator: validator.clone(), connection, status, checked: Instant::now() };
+        self.pool.add(pooled.clone());
+        Ok((pooled.connection, pooled.status))
+    }
+
+    /// Takes a connection out of the pool, for a caller that keeps it.
+    pub fn detach(&self, connection: Connection) -> Result<WsClient, ChainError> {
+        self.pool.remove(&connection);
+        Arc::into_inner(connection).ok_or_else(|| ChainError::Unreachable("the connection is in use".into()))
     }
 
     /// Connects to a validator.
@@ -110,8 +148,11 @@ fn host(validator: &Address) -> String {
 /// does not block the rest.
 async fn connect(validator: &Address) -> std::io::Result<TcpStream> {
     let mut last = std::io::ErrorKind::NotFound.into();
-    for address in tokio::net::lookup_host((host(validator), validator.port())).await? {
-        match tokio::time::timeout(PER_ADDRESS_TIMEOUT, TcpStream::connect(address)).await {
+    let mut addresses = tokio::net::lookup_host((host(validator), validator.port())).await?.peekable();
+    while let Some(address) = addresses.next() {
+        // TCP repeats a lost SYN only after a second.
+        let limit = if addresses.peek().is_some() { PER_ADDRESS_TIMEOUT } else { DIAL };
+        match tokio::time::timeout(limit, TcpStream::connect(address)).await {
             Ok(Ok(stream)) => return stream.set_nodelay(true).map(|()| stream),
             Ok(Err(error)) => last = error,
             Err(_) => last = std::io::ErrorKind::TimedOut.into(),

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use wmall_proto::Address;
 use wmall_proto::health::{ACCESS_HELD, CHAIN_HALTS, CODES, Finding, GATEWAY_CHECKS, Severity};
+use wmall_proto::network::{CHAIN_NETWORK, STORE_NETWORK};
 
 use wmall_base::human::{show_bytes, show_ms};
 use wmall_chain_base::StatusView;
@@ -65,7 +66,11 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
         broken: |answers| {
             let Voters { count, size, quorum } = voters(answers)?;
             (count == quorum).then(|| {
-                format!("only {count} of {size} validators are voting; losing one more stops the chain")
+                let stranded = named("; cut off or far behind", answers, |s| is_stranded(answers, s))
+                    .unwrap_or_default();
+                format!(
+                    "only {count} of {size} validators are voting; losing one more stops the chain{stranded}"
+                )
             })
         },
     },
@@ -290,6 +295,8 @@ pub fn finding_codes() -> Vec<&'static str> {
         .chain(of_chain)
         .chain(GATEWAY_CHECKS.iter().map(|check| check.code))
         .chain([ACCESS_HELD])
+        .chain(STORE_NETWORK.codes)
+        .chain(CHAIN_NETWORK.codes)
         .collect()
 }
 
@@ -321,6 +328,7 @@ fn stopped(answers: &Answers) -> Option<String> {
     if count < quorum {
         let causes = [
             named("; stopped by a fork", answers, |s| s.fork.is_some()),
+            named("; cut off or far behind", answers, |s| is_stranded(answers, s)),
             named("; vote log lost", answers, |s| s.rejoin.is_some()),
             explained(answers, |s| {
                 Some(format!("catching up to block {}, which the archive has certified", s.adopting_height?))
@@ -365,11 +373,28 @@ pub(crate) struct Voters {
     pub(crate) quorum: u64,
 }
 
+/// Returns whether a running validator cannot take part while others can: it reaches no quorum, or is far behind.
+pub(crate) fn is_stranded(answers: &Answers, status: &StatusView) -> bool {
+    const LAG_BLOCKS: u64 = 40;
+    const LAG_MS: u64 = 30_000;
+    let is_ahead = |other: &StatusView| {
+        other.final_height.saturating_sub(status.height) > LAG_BLOCKS
+            && other.block_time_ms.saturating_sub(status.block_time_ms) > LAG_MS
+    };
+    let others = || heard(answers).filter(|other| other.seat.is_some() && !other.is_cut_off());
+    // A single faulty validator could claim any height.
+    status.is_cut_off() && others().count() > 0
+        || status.seat.is_some() && others().filter(|other| is_ahead(other)).count() > 1
+}
+
 /// Estimates the voters: the highest connection count reported in the newest epoch, minus the validators
-/// known to abstain. Returns `None` if no validator responds.
+/// known to abstain or to be stranded. Returns `None` if no validator responds.
 pub(crate) fn voters(answers: &Answers) -> Option<Voters> {
     let newest = heard(answers).max_by_key(|status| (status.epoch, status.connected))?;
     let count = newest.connected.saturating_sub(heard(answers).filter(|s| s.abstains()).count() as u64);
+    // A stranded validator may or may not be among those connections.
+    let unfit = heard(answers).filter(|s| s.abstains() || s.epoch == newest.epoch && is_stranded(answers, s));
+    let count = count.min(newest.validators.saturating_sub(unfit.count() as u64));
     Some(Voters { count, size: newest.validators, quorum: newest.quorum() })
 }
 

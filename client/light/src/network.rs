@@ -1,9 +1,10 @@
 //! Chooses validators, and reads their status and their final blocks.
 
-use std::sync::Mutex;
-use std::time::Duration;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
+use futures_util::stream::{FuturesUnordered, StreamExt};
 use jsonrpsee_ws_client::WsClient;
 use wmall_archive::FinalBlock;
 use wmall_chain_base::{ChainConfig, GenesisDirectory, StatusView};
@@ -14,13 +15,20 @@ use wmall_rbft::Zip215;
 use crate::dial::{Dialer, QUICK_CALL_TIMEOUT};
 use crate::epochs::Epochs;
 use crate::error::{ChainError, failed};
+use crate::links::ChainLinks;
+use crate::pool::Connection;
 use crate::rpc::LightApiClient;
+
+/// How long the first validator may take to respond before the others are dialled as well.
+const HEAD_START: Duration = Duration::from_millis(20);
+/// How long a validator counts as the nearest.
+const NEAREST_FOR: Duration = Duration::from_secs(30);
 
 /// A light client that knows an epoch's validators, with the epoch-ending checkpoints that lead to that
 /// epoch.
 pub type Followed = (LightClient, Vec<CertifiedCheckpoint>);
 
-/// The validators of one chain, and the epochs that have been verified. It holds no connection.
+/// The validators of one chain, and the epochs that have been verified.
 pub struct Network {
     /// RPC addresses of the validators.
     pub validators: Vec<Address>,
@@ -29,7 +37,9 @@ pub struct Network {
     /// Time limit for one call.
     pub timeout: Duration,
     /// Opens the connections.
-    pub dialer: Dialer,
+    pub dialer: Arc<Dialer>,
+    /// The index of the validator that responded first, and when it did.
+    nearest: Mutex<Option<(usize, Instant)>>,
     pub(crate) epochs: Mutex<Epochs>,
 }
 
@@ -42,12 +52,53 @@ impl Network {
     /// Like [`Self::open`], with a genesis that is already loaded.
     pub fn new(config: &ChainConfig, genesis: Genesis, timeout: Duration) -> Result<Self, ChainError> {
         let dialer = Dialer::new(config, genesis.id().0.into(), timeout)?;
-        Ok(Self { validators: config.validators.clone(), genesis, timeout, dialer, epochs: Mutex::default() })
+        Ok(Self {
+            validators: config.validators.clone(),
+            genesis,
+            timeout,
+            dialer: Arc::new(dialer),
+            nearest: Mutex::default(),
+            epochs: Mutex::default(),
+        })
+    }
+
+    /// Returns the index of the validator that responds first. The other connections are kept for later calls.
+    pub async fn nearest(&self) -> usize {
+        let known = *self.nearest.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((index, _)) = known.filter(|(_, at)| at.elapsed() < NEAREST_FOR) {
+            return index;
+        }
+        if self.validators.len() < 2 || self.validators[0].is_loopback() {
+            return 0;
+        }
+        let dial = |index: usize| async move {
+            tokio::time::sleep(if index == 0 { Duration::ZERO } else { HEAD_START }).await;
+            let dialer = self.dialer.clone();
+            let validator = self.validators[index].clone();
+            let dialling = async move {
+                dialer.dial_with_status(&validator, QUICK_CALL_TIMEOUT).await.map(|(_, status)| status)
+            };
+            let status = tokio::spawn(dialling).await.ok()?.ok()?;
+            (!status.is_behind() && !status.is_cut_off()).then_some(index)
+        };
+        let dials = FuturesUnordered::from_iter((0..self.validators.len()).map(dial));
+        let index = dials.filter_map(std::future::ready).next().await.unwrap_or(0);
+        *self.nearest.lock().unwrap_or_else(PoisonError::into_inner) = Some((index, Instant::now()));
+        index
+    }
+
+    /// Returns the links of each validator that reports them. Earlier releases do not.
+    pub async fn links(&self) -> ChainLinks {
+        let ask = |client: WsClient| async move {
+            let (status, links) = tokio::try_join!(client.status(), client.links()).map_err(failed)?;
+            Ok((self.dialer.same_chain(status)?, links))
+        };
+        ChainLinks::new(self.ask_each(ask).await.into_iter().filter_map(|(_, answer)| answer.ok()))
     }
 
     /// Connects to a validator at which block `height` is final, or else to the one that is closest.
-    pub async fn final_up_to(&self, height: u64) -> Result<WsClient, ChainError> {
-        self.choose(0, |status| height.saturating_sub(status.final_height)).await
+    pub async fn final_up_to(&self, height: u64) -> Result<Connection, ChainError> {
+        self.choose(self.nearest().await, |status| height.saturating_sub(status.final_height)).await
     }
 
     /// Connects to the first up-to-date validator for which `lacks` returns 0, or else to the best one that
@@ -56,16 +107,22 @@ impl Network {
         &self,
         first: usize,
         lacks: impl Fn(&StatusView) -> u64,
-    ) -> Result<WsClient, ChainError> {
+    ) -> Result<Connection, ChainError> {
         let (mut others, mut last) =
             (Vec::new(), ChainError::Unreachable("the configuration lists no validators".into()));
         for i in 0..self.validators.len() {
             let is_only_one_left = i + 1 == self.validators.len() && others.is_empty();
             let limit = if is_only_one_left { self.timeout } else { QUICK_CALL_TIMEOUT };
             let validator = &self.validators[(first + i) % self.validators.len()];
-            match self.dialer.dial_with_status(validator, limit).await {
-                Ok((client, status)) => match (status.is_behind(), lacks(&status)) {
-                    (false, 0) => return Ok(client),
+            let mut dialled = self.dialer.dial_with_recent_status(validator, limit).await;
+            // It may have caught up since that status.
+            if dialled.as_ref().is_ok_and(|(_, status)| lacks(status) > 0) && !validator.is_loopback() {
+                drop(dialled);
+                dialled = self.dialer.dial_with_status(validator, limit).await;
+            }
+            match dialled {
+                Ok((client, status)) => match (status.is_behind(), lacks(&status), status.is_cut_off()) {
+                    (false, 0, false) => return Ok(client),
                     faults => others.push((faults, client)),
                 },
                 Err(error) => last = error,
@@ -76,7 +133,7 @@ impl Network {
 
     /// Returns a proven block, and the checkpoints that end the epochs before it.
     pub async fn export(&self, height: u64) -> Result<(FinalBlock, Vec<CertifiedCheckpoint>), ChainError> {
-        let request = |client: WsClient| async move {
+        let request = |client: Connection| async move {
             let mut followed = None;
             let block = self.proven_block(&client, height, &mut followed).await?;
             Ok((block, followed.map(|(_, ends)| ends).unwrap_or_default()))

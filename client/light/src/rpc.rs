@@ -1,12 +1,15 @@
 //! The JSON-RPC methods that this crate calls. `wmall_chain_api` declares and documents the whole API.
 
 use jsonrpsee::proc_macros::rpc;
-use wmall_chain_base::{Bytes, StatusView};
+use wmall_chain_base::{Bytes, LinkView, StatusView};
 
 #[rpc(client, namespace = "chain")]
 pub trait LightApi {
     #[method(name = "status")]
     async fn status(&self) -> RpcResult<StatusView>;
+
+    #[method(name = "links")]
+    async fn links(&self) -> RpcResult<Vec<LinkView>>;
 
     #[method(name = "checkpoint")]
     async fn checkpoint(&self, ends: Option<u64>) -> RpcResult<Bytes>;

@@ -3,13 +3,16 @@
 use wmall_chain_base::{Hex, SeatView, StatusView};
 use wmall_rbft::{PublicKey, Quorum};
 
-use crate::health::{Answers, Voters, heard, voters};
+use crate::health::{Answers, Voters, heard, is_stranded, voters};
 
 /// Explains why stopping the named validators would halt the chain. Returns `None` if a quorum would remain,
 /// or if no validator responds.
 pub fn harm_of_stop(answers: &Answers, names: &[&str]) -> Option<String> {
     let Voters { count, size, quorum } = voters(answers)?;
-    let seated = || heard(answers).filter(|status| status.seat.is_some() && !status.abstains());
+    let seated = || {
+        heard(answers)
+            .filter(|status| status.seat.is_some() && !status.abstains() && !is_stranded(answers, status))
+    };
     let is_named = |status: &StatusView| names.contains(&status.name.as_str());
     // A validator that has just restarted is connected, but cannot vote until it has caught up.
     let left = count.saturating_sub(seated().filter(|s| is_named(s) || s.is_behind()).count() as u64);

@@ -1,7 +1,8 @@
 //! Tests of the health checks and the safety checks.
 
-use wmall_chain_base::{ArchiveView, Bytes, DiskView, Hex, RejoinView, SeatView, StatusView};
+use wmall_chain_base::{ArchiveView, Bytes, DiskView, Hex, LinkView, RejoinView, SeatView, StatusView};
 use wmall_proto::Address;
+use wmall_proto::network::{CHAIN_NETWORK, Path};
 
 use super::*;
 use crate::health::Answers;
@@ -182,4 +183,58 @@ fn membership_needs_a_quorum_of_running_validators() {
     assert!(!harm([5, 2, 3, 4], |_, status| status.followers = vec![Hex([5; 32])]));
     assert!(!harm([1, 2, 3, 5], |_, _| {}), "the stopped validator is replaced");
     assert!(harm([1, 2, 3, 5], |n, status| status.state = if n == 1 { "diverged" } else { "active" }.into()));
+}
+
+/// Returns four validators' links. `round_trip_us` returns `None` for a broken link.
+fn links(age_ms: u64, round_trip_us: impl Fn(u8, u8) -> Option<u64>) -> ChainLinks {
+    ChainLinks::new((1..).zip(four(|_, _| {})).map(|(from, (_, status))| {
+        let link = |to: u8| LinkView {
+            key: Hex([to; 32]),
+            age_ms,
+            path: round_trip_us(to.min(from), to.max(from)).map(|round_trip_us| Path {
+                round_trip_us,
+                loss_ppm: 0,
+                mtu: 1500,
+            }),
+        };
+        (status.unwrap(), (1..=4).filter(|to| *to != from).map(link).collect())
+    }))
+}
+
+#[test]
+fn only_the_ends_of_a_broken_link_may_stop() {
+    let one_cut = |a, b| ((a, b) != (1, 2)).then_some(60_000);
+    let may_stop =
+        [1, 2, 3, 4].map(|n| links(0, one_cut).harm_of_stop(&[&format!("validator-{n}")]).is_none());
+    assert_eq!(may_stop, [true, true, false, false]);
+    assert_eq!(links(0, one_cut).status().findings(&CHAIN_NETWORK), []);
+    let findings = links(60_000, one_cut).status().findings(&CHAIN_NETWORK);
+    assert_eq!(findings[0].what, "no connection between validator-1 and validator-2");
+}
+
+#[test]
+fn a_site_with_two_of_four_validators_is_critical() {
+    let network = links(0, |a, b| Some(if (a, b) == (3, 4) { 100 } else { 60_000 })).status();
+    let findings = network.findings(&CHAIN_NETWORK);
+    assert_eq!(findings[0].what, "losing the site of validator-3, validator-4 would stop the chain");
+}
+
+#[test]
+fn a_cut_off_or_lagging_validator_does_not_count_as_voting() {
+    let cut_off = four(|n, status| status.connected = [2, 3, 4, 3][usize::from(n) - 1]);
+    let isolated = four(|n, status| status.connected = if n == 1 { 1 } else { 3 });
+    let lagging = four(|n, status| {
+        if n != 1 {
+            status.height = 100;
+            status.final_height = 100;
+            status.block_time_ms = 60_000;
+        }
+    });
+    for answers in [cut_off, isolated, lagging] {
+        let findings = chain_health(&answers);
+        assert_eq!(findings[0].code, "CHAIN_AT_RISK");
+        assert!(findings[0].what.ends_with("cut off or far behind: validator-1"), "{findings:?}");
+        assert!(harm_of_stop(&answers, &["validator-4"]).is_some());
+        assert_eq!(harm_of_stop(&answers, &["validator-1"]), None);
+    }
 }

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use jsonrpsee_ws_client::WsClient;
 use wmall_chain_base::StatusView;
 use wmall_proto::Address;
 
 use crate::dial::QUICK_CALL_TIMEOUT;
 use crate::error::ChainError;
 use crate::network::Network;
+use crate::pool::Connection;
 
 /// The validators that have given a negative response to one request.
 pub struct Witnesses<'a> {
@@ -60,8 +60,8 @@ impl Network {
         &self,
         validator: &Address,
         limit: Duration,
-    ) -> Result<(WsClient, StatusView), ChainError> {
-        let (client, status) = self.dialer.dial_with_status(validator, limit).await?;
+    ) -> Result<(Connection, StatusView), ChainError> {
+        let (client, status) = self.dialer.dial_with_recent_status(validator, limit).await?;
         if status.epoch > self.epochs().current() {
             // A validator that cannot prove its epoch adds nothing to what the client knows.
             let _ = tokio::time::timeout(QUICK_CALL_TIMEOUT, self.light_at(&client, status.epoch)).await;
@@ -72,8 +72,8 @@ impl Network {
     /// Sends a request over `first`. If that fails, sends it to all validators and returns the first success.
     pub async fn inquire<T, F: Future<Output = Result<T, ChainError>>>(
         &self,
-        first: WsClient,
-        request: impl Fn(WsClient) -> F,
+        first: Connection,
+        request: impl Fn(Connection) -> F,
     ) -> Result<T, ChainError> {
         let mut error = match request(first).await {
             Ok(found) => return Ok(found),

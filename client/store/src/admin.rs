@@ -18,6 +18,7 @@ use wmall_proto::status::{ClusterStatus, DrainView, ProcessReport, StopView};
 use wmall_proto::{
     Address, BucketName, ChunkId, ErrorCode, FileId, MetadataAddress, NodeName, PoolId, RpcError,
 };
+use wmall_transport::progress;
 use wmall_transport::{Reply, Target};
 
 use crate::error::ClientError;
@@ -436,7 +437,7 @@ async fn receive_snapshot<W: AsyncWrite + Unpin>(mut reply: Reply, out: &mut W) 
         Ok::<_, ClientError>(())
     };
     let late = |_| RpcError::new(ErrorCode::Timeout, "timed out while receiving the snapshot");
-    tokio::time::timeout(SNAPSHOT_TIMEOUT, receiving).await.map_err(late)??;
+    progress::timeout(SNAPSHOT_TIMEOUT, receiving).await.map_err(late)??;
     if written == length {
         return Ok(written);
     }

@@ -13,7 +13,7 @@ use crate::seal::{SealKeys, Subject, content_size};
 const MAX_BUCKETS: usize = 4096;
 /// How long a client may go on with a key that has been rotated.
 const MAX_AGE: Duration = Duration::from_secs(2);
-/// Age at which one caller looks a bucket up again, while the others still use the entry.
+/// Age at which a bucket that is in use is looked up again in the background.
 const REFRESH_AGE: Duration = Duration::from_secs(1);
 
 /// Where and how a bucket stores its objects.
@@ -79,13 +79,18 @@ impl BucketCache {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns `None` if the caller must look the bucket up.
-    pub(crate) fn get(&self, name: &BucketName) -> Option<Place> {
+    /// Returns a current entry, and whether the caller should refresh it.
+    pub(crate) fn get(&self, name: &BucketName) -> Option<(Place, bool)> {
         let mut entries = self.entries();
         let entry = entries.get_mut(name).filter(|entry| entry.since.elapsed() < MAX_AGE)?;
         let refreshes =
             entry.since.elapsed() >= REFRESH_AGE && !std::mem::replace(&mut entry.is_refreshing, true);
-        (!refreshes).then(|| entry.place.clone())
+        Some((entry.place.clone(), refreshes))
+    }
+
+    /// Returns whether the bucket was sealed at its last lookup, however old.
+    pub(crate) fn was_sealed(&self, name: &BucketName) -> bool {
+        self.entries().get(name).is_some_and(|entry| entry.place.sealed.is_some())
     }
 
     pub(crate) fn add(&self, name: &BucketName, place: Place, since: Instant) {

@@ -239,7 +239,7 @@ impl Client {
         let topology = map.topology();
         let scheme = Some(topology.pools.get(&pool)?.pool.scheme).filter(|scheme| !scheme.is_striped())?;
         let slots = map.places(&topology, topology.row_of(pool, &chunk)?.1, scheme.first_slot(&chunk));
-        let slot = slots.into_iter().find(|slot| !slot.silent)?;
+        let slot = self.inner.nearest_first(slots).await.into_iter().find(|slot| !slot.silent)?;
         let read = DataRequest::ReadLeaf(ReadRequest {
             pool,
             chunk,

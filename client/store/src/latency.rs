@@ -15,7 +15,7 @@ const SAMPLES: usize = 256;
 /// Minimum number of samples before the percentile is used.
 const MIN_SAMPLES: usize = 16;
 /// Maximum hedge delay. Also the delay used until there are enough samples.
-const MAX_HEDGE_DELAY: Duration = Duration::from_millis(500);
+pub(crate) const MAX_HEDGE_DELAY: Duration = Duration::from_millis(500);
 /// Minimum hedge delay, because each hedge costs a second read.
 const MIN_HEDGE_DELAY: Duration = Duration::from_millis(10);
 /// A disk is slow if its average latency exceeds the median of the other disks by this factor.

@@ -21,6 +21,7 @@ mod latency;
 mod many;
 mod map;
 mod namespace;
+mod network;
 mod passes;
 mod put;
 mod queues;
@@ -30,6 +31,7 @@ mod sealed;
 mod sealed_objects;
 mod store;
 mod verify;
+mod window;
 
 pub use config::ClientConfig;
 pub use delivery::AddressFile;

@@ -21,6 +21,8 @@ struct TopologyView {
     latency: Latency,
     /// The last reading of the cluster's clock in milliseconds, and when it was received.
     time: Option<(u64, Instant)>,
+    /// Whether the next reading has been requested in the background.
+    is_time_requested: bool,
 }
 
 /// A node or disk to try last.
@@ -38,7 +40,14 @@ impl TopologyCache {
     pub(crate) fn new() -> Self {
         let topology = Arc::new(Topology::empty());
         let (suspects, avoided, latency) = (HashSet::new(), HashMap::new(), Latency::default());
-        Self(Mutex::new(TopologyView { topology, suspects, avoided, latency, time: None }))
+        Self(Mutex::new(TopologyView {
+            topology,
+            suspects,
+            avoided,
+            latency,
+            time: None,
+            is_time_requested: false,
+        }))
     }
 
     fn lock(&self) -> MutexGuard<'_, TopologyView> {
@@ -66,6 +75,11 @@ impl TopologyCache {
         self.lock().time.is_some_and(|(_, at)| at.elapsed() < lately)
     }
 
+    /// Returns true to one caller after the last reading of the cluster's clock has reached `age`.
+    pub(crate) fn claim_clock_refresh(&self, age: Duration) -> bool {
+        !self.has_clock_reading_within(age) && !std::mem::replace(&mut self.lock().is_time_requested, true)
+    }
+
     /// Discards the last reading of the cluster's clock after it proved wrong.
     pub(crate) fn forget_time(&self) {
         self.lock().time = None;
@@ -82,6 +96,7 @@ impl TopologyCache {
         // A newly started cluster reports 0 until its clock is set.
         if reply.now_ms > 0 {
             known.time = Some((reply.now_ms, Instant::now()));
+            known.is_time_requested = false;
         }
         if let Some(suspects) = reply.suspects {
             known.suspects = suspects.into_iter().collect();
@@ -137,7 +152,8 @@ impl TopologyCache {
         });
         let mut places = known.in_order(topology, places);
         // Try the destination of a moving slot after the other responsive disks.
-        places.sort_by_key(|p| (p.silent, p.moving && row.slots.contains(&p.disk)));
+        places.iter_mut().for_each(|p| p.is_filling = p.moving && row.slots.contains(&p.disk));
+        places.sort_by_key(|p| (p.silent, p.is_filling));
         places
     }
 }
@@ -156,7 +172,7 @@ impl TopologyView {
             let silent = avoided || !topology.trusts(disk) || self.suspects.contains(&node.name);
             let target = Target::data(&node.name, &node.address);
             let slow = self.latency.is_slow(disk, now);
-            Some(SlotTarget { slot, disk, target, silent, slow, moving })
+            Some(SlotTarget { slot, disk, target, silent, slow, moving, is_filling: false })
         };
         let mut slots: Vec<SlotTarget> = places.filter_map(target).collect();
         slots.sort_by_key(|s| (s.silent, s.slow));
@@ -174,4 +190,6 @@ pub(crate) struct SlotTarget {
     pub(crate) slow: bool,
     /// Whether the slot is moving from or to this disk, in which case the disk may not have the piece.
     pub(crate) moving: bool,
+    /// Whether the slot is moving to this disk.
+    pub(crate) is_filling: bool,
 }

@@ -315,8 +315,9 @@ impl Client {
         after: Option<ObjectName>,
         limit: u32,
     ) -> Result<(Vec<ObjectEntry>, bool), ClientError> {
-        let place = self.inner.place(&bucket).await?;
-        match self.inner.read(Query::Objects { bucket, prefix, after, limit }).await? {
+        let query = Query::Objects { bucket: bucket.clone(), prefix, after, limit };
+        let (place, listed) = tokio::try_join!(self.inner.place(&bucket), self.inner.read(query))?;
+        match listed {
             QueryReply::Objects { mut entries, more } => {
                 entries.iter_mut().for_each(|entry| place.correct(&mut entry.record.size));
                 Ok((entries, more))

@@ -10,10 +10,11 @@ use wmall_proto::rpc::batch::{
 };
 use wmall_proto::rpc::{Ack, PutOutcome};
 use wmall_proto::{BucketName, ChunkId, ObjectName, PoolId, RpcError, UploadId};
+use wmall_transport::progress::Progress;
 
 use crate::combiner::Combiner;
 
-/// Timeout for one attempt to store a chunk, singly or in a batch.
+/// How long an attempt to store a chunk may make no progress, singly or in a batch.
 pub(crate) const PUT_TIMEOUT: Duration = Duration::from_secs(12);
 /// How long the commit queue waits for the callers of a finished put batch, and the read queue for the callers of a
 /// finished lookup batch.
@@ -63,6 +64,8 @@ pub(crate) struct Queues {
     pub(crate) reads: Arc<Combiner<SmallRead, Bytes>>,
     pub(crate) writes: Arc<Combiner<Write, Attempt>>,
     pub(crate) names: Arc<Combiner<Name, Resolved>>,
+    /// Progress of the batches in flight.
+    pub(crate) progress: Progress,
     /// Held while the cluster is asked whether it accepts batches.
     pub(crate) probing: tokio::sync::Mutex<()>,
     /// The cluster's answer, and when it expires.
@@ -77,6 +80,7 @@ impl Queues {
             reads: Combiner::new(data),
             writes: Combiner::new(metadata),
             names: Combiner::new(metadata),
+            progress: Progress::default(),
             probing: tokio::sync::Mutex::default(),
             accepted: Mutex::default(),
         }

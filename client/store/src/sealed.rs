@@ -7,6 +7,7 @@
 use std::io::{ErrorKind, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Instant;
 
 use wmall_chain_base::KeyFile;
@@ -115,11 +116,18 @@ impl ClientInner {
     }
 
     /// Returns a bucket's pool and keys, which may be two seconds old.
-    pub(crate) async fn place(&self, name: &BucketName) -> Result<Place, RpcError> {
-        match self.buckets.get(name) {
-            Some(place) => Ok(place),
-            None => self.current_place(name).await,
+    pub(crate) async fn place(self: &Arc<Self>, name: &BucketName) -> Result<Place, RpcError> {
+        let Some((place, is_due)) = self.buckets.get(name) else {
+            return Box::pin(self.current_place(name)).await;
+        };
+        if is_due {
+            let this = self.clone();
+            let name = name.clone();
+            tokio::spawn(async move {
+                this.current_place(&name).await.inspect_err(|_| this.buckets.forget(&name))
+            });
         }
+        Ok(place)
     }
 
     pub(crate) async fn current_place(&self, name: &BucketName) -> Result<Place, RpcError> {

@@ -20,7 +20,11 @@ type ObjectKeys = Result<Option<SealKeys>, RpcError>;
 
 impl ClientInner {
     /// Like [`Self::place`], and reads the keyring again if it lacks the key of one of these stored ETags.
-    pub(crate) async fn place_for(&self, bucket: &BucketName, etags: &[&str]) -> Result<Place, RpcError> {
+    pub(crate) async fn place_for(
+        self: &Arc<Self>,
+        bucket: &BucketName,
+        etags: &[&str],
+    ) -> Result<Place, RpcError> {
         let place = self.place(bucket).await?;
         if etags.iter().any(|etag| place.lacks_key_of(etag)) {
             self.current_place(bucket).await
@@ -37,8 +41,14 @@ impl ClientInner {
         with_attributes: bool,
     ) -> Result<(ResolvedObject, ObjectKeys), RpcError> {
         self.need_map().await?;
-        let mut place = self.place(bucket).await?;
-        let mut found = self.resolve(bucket, name, with_attributes || place.sealed.is_some()).await?;
+        // Look both up at once. Only the first lookup in a sealed bucket has to be repeated.
+        let with_attributes = with_attributes || self.acting_for.is_some() || self.buckets.was_sealed(bucket);
+        let resolving = async { Ok(self.resolve(bucket, name, with_attributes).await) };
+        let (mut place, found) = tokio::try_join!(self.place(bucket), resolving)?;
+        let mut found = match place.sealed.is_some() && !with_attributes {
+            true => Box::pin(self.resolve(bucket, name, true)).await?,
+            false => found?,
+        };
         if found.record.file != found.file.id {
             return Err(unexpected());
         }

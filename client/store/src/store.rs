@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use tokio_util::task::AbortOnDropHandle;
 use wmall_proto::access_key::KeyId;
 use wmall_proto::clock::LONGEST_RETRY_MS;
-use wmall_proto::rpc::{MetadataRequest, Query, QueryReply, Request, Response};
+use wmall_proto::rpc::{MetadataRequest, Query, QueryReply, Request, Response, TopologyReply};
 use wmall_proto::{ErrorCode, Pool, PoolId, PoolName, RequestId, Role, RpcError, Scheme, Topology};
 use wmall_transport::{Endpoint, Identity, Members, Refused, RenewBy, Renewal};
 
@@ -16,9 +16,10 @@ use crate::bucket_cache::BucketCache;
 use crate::config::{CHAIN_ONLY, ClientConfig};
 use crate::error::ClientError;
 use crate::grants::Grants;
-use crate::map::TopologyCache;
+use crate::map::{SlotTarget, TopologyCache};
 use crate::queues::Queues;
 use crate::running::Running;
+use crate::window::Windows;
 
 /// Maximum attempts to fetch the cluster map from the leader.
 const MAP_TRIES: usize = 5;
@@ -80,6 +81,8 @@ pub(crate) struct ClientInner {
     pub(crate) members: Arc<Members>,
     pub(crate) map: Arc<TopologyCache>,
     pub(crate) running: Arc<Running>,
+    pub(crate) uploads: Arc<Windows>,
+    pub(crate) downloads: Arc<Windows>,
     /// Background tasks that renew the certificate and tick `running`.
     tasks: Arc<[AbortOnDropHandle<()>; 2]>,
     /// Set if a gateway acts for an access key, or with `Some(None)` for an anonymous caller.
@@ -191,6 +194,8 @@ impl Client {
             acting_for: None,
             grants: Grants::new(identity.peer().role),
             running,
+            uploads: Arc::default(),
+            downloads: Arc::default(),
             endpoint,
             members,
             map: Arc::new(TopologyCache::new()),
@@ -211,6 +216,8 @@ impl Client {
             members: members.clone(),
             map: map.clone(),
             running: running.clone(),
+            uploads: self.inner.uploads.clone(),
+            downloads: self.inner.downloads.clone(),
             tasks: tasks.clone(),
             acting_for: Some(key),
             grants: self.inner.grants.sibling(),
@@ -259,6 +266,15 @@ impl ClientInner {
             _ => return Cow::Borrowed(request),
         };
         Cow::Owned(if wants_grants { Request::Granting(inner) } else { inner.into() })
+    }
+
+    /// Sorts the leading slots, which are equally healthy, by distance.
+    pub(crate) async fn nearest_first(&self, mut slots: Vec<SlotTarget>) -> Vec<SlotTarget> {
+        let is_usable = |slot: &&SlotTarget| !(slot.silent || slot.slow || slot.is_filling);
+        let rest = slots.split_off(slots.iter().take_while(is_usable).count());
+        let mut slots = self.endpoint.nearest_first(slots, |slot| &slot.target).await;
+        slots.extend(rest);
+        slots
     }
 
     fn waiting(&self) -> MutexGuard<'_, Option<Wait>> {
@@ -315,6 +331,19 @@ impl ClientInner {
             answer => answer,
         }
         .map_err(|refused| refused.error)
+    }
+
+    /// Reads the cluster's clock in the background if the next command would have to wait for that.
+    pub(crate) fn prepare_command(self: &Arc<Self>) {
+        if self.map.claim_clock_refresh(MAX_CLOCK_READING_AGE / 2) {
+            let this = self.clone();
+            tokio::spawn(async move {
+                let request = MetadataRequest::GetTopology { known: this.map.topology().version }.into();
+                if let Ok(Response::Topology(reply)) = this.members.call_once(&request, this.timeout).await {
+                    let _ = this.apply_map(reply);
+                }
+            });
+        }
     }
 
     async fn new_request(&self) -> Result<RequestId, RpcError> {
@@ -396,17 +425,19 @@ impl ClientInner {
     async fn read_map(&self) -> Result<bool, RpcError> {
         let known = self.map.topology().version;
         match self.ask(MetadataRequest::GetTopology { known }).await? {
-            Response::Topology(reply) => {
-                let is_of_leader = reply.suspects.is_some();
-                self.map.update(reply)?;
-                let topology = self.map.topology();
-                self.endpoint.set_revoked(&topology.revoked);
-                self.members.learn(&topology.members);
-                self.members.compare_seeds(&topology.members);
-                Ok(is_of_leader)
-            }
+            Response::Topology(reply) => self.apply_map(reply),
             _ => Err(unexpected()),
         }
+    }
+
+    fn apply_map(&self, reply: TopologyReply) -> Result<bool, RpcError> {
+        let is_of_leader = reply.suspects.is_some();
+        self.map.update(reply)?;
+        let topology = self.map.topology();
+        self.endpoint.set_revoked(&topology.revoked);
+        self.members.learn(&topology.members);
+        self.members.compare_seeds(&topology.members);
+        Ok(is_of_leader)
     }
 
     /// Finds a pool by name or scheme. If neither is given, returns the oldest pool.

@@ -12,12 +12,13 @@ use wmall_proto::receipt::SignedReceipt;
 use wmall_proto::rpc::{DataRequest, ReadRequest};
 use wmall_proto::{ChunkId, DiskId, ErrorCode, RpcError, Scheme, UploadId};
 use wmall_traces::Frame;
+use wmall_transport::progress;
 use wmall_transport::{Target, collect};
 
 use crate::backfill::Backfiller;
 use crate::disk::{DiskStore, PieceHeader};
 
-/// Timeout for reading one piece, not counting throttling pauses.
+/// How long a read may make no progress.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(30);
 /// Placeholder upload id for backfilled pieces. Only committed chunks are backfilled, so the commit alone
 /// retains them.
@@ -89,13 +90,14 @@ impl Backfiller {
         let &MissingPiece { pool, chunk, .. } = piece;
         let digest = slot.and_then(|s| piece.digests.get(usize::from(s))).copied().unwrap_or(piece.chunk.0);
         let (mut parts, mut hasher, mut crc, mut at) = (Vec::new(), blake3::Hasher::new(), 0, 0);
-        let (mut round_trip, mut left) = (Duration::ZERO, FETCH_TIMEOUT);
+        let mut round_trip = Duration::ZERO;
         while at < length {
             let begun = Instant::now();
             let step = self.load.step(begun, round_trip).min(length - at);
             let read = ReadRequest { pool, chunk, disk: Some(disk), slot, offset: at, length: step };
             let reading = async {
-                let call = self.endpoint.open(target, &DataRequest::ReadPiece(read).into(), left).await?;
+                let call =
+                    self.endpoint.open(target, &DataRequest::ReadPiece(read).into(), FETCH_TIMEOUT).await?;
                 round_trip = call.round_trip();
                 let mut reply = call.finish().await?;
                 let take = |part: &Bytes| {
@@ -107,9 +109,8 @@ impl Backfiller {
             let late = |_| {
                 RpcError::new(ErrorCode::Timeout, format!("timed out reading a piece from {}", target.node))
             };
-            parts.extend(tokio::time::timeout(left, reading).await.map_err(late)??);
+            parts.extend(progress::timeout(FETCH_TIMEOUT, reading).await.map_err(late)??);
             at += step;
-            left = left.saturating_sub(begun.elapsed());
             self.throttle(begun).await;
         }
         if digest == UNKNOWN_DIGEST || *hasher.finalize().as_bytes() == digest {
@@ -119,23 +120,24 @@ impl Backfiller {
         Err(RpcError::new(ErrorCode::HashMismatch, reason))
     }
 
-    /// Returns the disks on responsive nodes that may hold a piece of the chunk, with their slots. The
-    /// previous disks of the piece's own slot come first, since they may hold exactly this piece.
-    fn others(&self, piece: &MissingPiece) -> Result<Vec<(u8, DiskId, Target)>, RpcError> {
+    /// Returns the disks on responsive nodes that may hold a piece of the chunk, with their slots, nearest first.
+    /// Among equally near ones, the previous disks of the piece's own slot come first.
+    async fn others(&self, piece: &MissingPiece) -> Result<Vec<(u8, DiskId, Target)>, RpcError> {
         let known = self.map.get();
         let row = known.row(piece.pool, &piece.chunk, piece.row_version)?;
         let target = |(slot, disk): (u8, DiskId)| Some((slot, disk, known.target(disk).ok()?));
         let own =
             row.sources.get(usize::from(piece.slot)).into_iter().flatten().map(|s| (piece.slot, s.disk));
         let others = row.holders().filter(|(slot, _)| *slot != piece.slot);
-        Ok(own.chain(others).filter_map(target).collect())
+        let sources = Vec::from_iter(own.chain(others).filter_map(target));
+        Ok(self.endpoint.nearest_first(sources, |(_, _, target)| target).await)
     }
 
     /// Reads a replica from the first slot that has an intact one. Returns its bytes and their CRC.
     async fn copy(&self, piece: &MissingPiece) -> Result<(Vec<Bytes>, u32), RpcError> {
         let mut last =
             RpcError::new(ErrorCode::Unavailable, "no other disk is available to copy the piece from");
-        for (_, disk, target) in self.others(piece)? {
+        for (_, disk, target) in self.others(piece).await? {
             match self.read(&target, piece, (disk, None), piece.length).await {
                 Ok(copy) => return Ok(copy),
                 Err(error) => last = error,
@@ -153,7 +155,7 @@ impl Backfiller {
         // Prefer shards with known digests. If any other is used, the result is verified against the chunk
         // id.
         let known = |slot: u8| piece.digests.get(usize::from(slot)).is_some_and(|d| *d != UNKNOWN_DIGEST);
-        let mut others = self.others(piece)?;
+        let mut others = self.others(piece).await?;
         others.sort_by_key(|(slot, ..)| (*slot != piece.slot, !known(*slot)));
         let mut waiting = others.into_iter().peekable();
         let mut shards: Vec<Option<Vec<u8>>> = vec![None; scheme.width()];
@@ -185,9 +187,9 @@ impl Backfiller {
             {
                 let (filler, piece) = (self.clone(), piece.clone());
                 let length = scheme.piece_length(piece.length);
-                running.spawn(async move {
+                running.spawn(progress::inherit(async move {
                     (slot, filler.read(&target, &piece, (disk, Some(slot)), length).await)
-                });
+                }));
             }
             match running.join_next().await {
                 Some(Ok((slot, Ok((parts, _))))) => {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use tokio::sync::{Mutex, OwnedMutexGuard, OwnedSemaphorePermit, Semaphore};
+use wmall_transport::progress::Progress;
 
 use crate::foreground::{ForegroundLoad, RECENT};
 
@@ -13,7 +14,7 @@ use crate::foreground::{ForegroundLoad, RECENT};
 const NODE_PERMITS: usize = 8;
 /// Chunk bytes that one permit covers. Larger chunks take several permits.
 const BYTES_PER_PERMIT: u32 = 4 << 20;
-/// How long a fetch may hold its permits, per permit and including throttling pauses. A hung disk must not
+/// How long a fetch may hold its permits without progress, per permit. A hung disk must not
 /// block the other disks.
 const LONGEST: Duration = Duration::from_secs(60);
 
@@ -41,8 +42,9 @@ impl FetchPermit {
     /// Runs `work` under this permit. If it takes too long, releases the permit and lets `work` continue. The
     /// per-disk fetch limit still bounds the memory that a hung disk can hold.
     pub(crate) async fn spend<T>(mut self, work: impl Future<Output = T>) -> T {
-        let mut work = std::pin::pin!(work);
-        match tokio::time::timeout(self.longest, work.as_mut()).await {
+        let progress = Progress::default();
+        let mut work = std::pin::pin!(progress.track(work));
+        match progress.timeout(self.longest, work.as_mut()).await {
             Ok(done) => done,
             Err(_) => {
                 self.held = None;

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::{join, join_all};
@@ -14,6 +14,7 @@ use wmall_proto::receipt::SignedReceipt;
 use wmall_proto::rpc::batch::{MAX_DATA_BYTES, MAX_DATA_ITEMS, MAX_PIECE_BYTES, check_limit};
 use wmall_proto::rpc::{DataRequest, PutOutcome, PutRequest, Response, SlotFailure};
 use wmall_proto::{ChunkId, DiskId, ErrorCode, NodeName, Role, RpcError};
+use wmall_transport::progress::{self, Progress};
 use wmall_transport::{Body, Endpoint, Holder, Target};
 
 use super::{
@@ -21,7 +22,7 @@ use super::{
     read_body, receipts_wanted, write,
 };
 use crate::disk::{DiskStore, NewPiece};
-use crate::relay::{STRAGGLER_GRACE, local_timeout, time_left};
+use crate::relay::{RELAY_TIMEOUT, STRAGGLER_GRACE, local_timeout};
 use crate::topology_cache::TopologyView;
 
 /// Identifies a piece of the batch: the index of its chunk, and its slot.
@@ -57,14 +58,13 @@ impl PutHandler {
         check_limit("items", requests.len(), MAX_DATA_ITEMS)?;
         let total = requests.iter().map(|request| request.length as usize).sum();
         check_limit("bytes", total, MAX_DATA_BYTES)?;
-        let begun = Instant::now();
         self.map.check_level(holder.role)?;
         // If the newer map cannot be fetched, only the chunks that need it fail.
         let known = self.map_for(&requests).await.unwrap_or_else(|_| self.map.get());
         let room = if holder.role == Role::Data { &self.relay_room } else { &self.room };
         let reservation = room.begin(holder, total as u64).await?;
         let late = |_| RpcError::new(ErrorCode::Timeout, "timed out receiving the batch");
-        let receiving = tokio::time::timeout(RECEIVE_TIMEOUT, read_body(body, total, &reservation, |_| {}));
+        let receiving = progress::timeout(RECEIVE_TIMEOUT, read_body(body, total, &reservation, |_| {}));
         let mut data = Bytes::from(receiving.await.map_err(late)??.concat());
         reservation.stop_growing();
 
@@ -73,26 +73,25 @@ impl PutHandler {
             let bytes = data.split_to(request.length as usize);
             items.push(self.plan_chunk(&mut plan, &known, holder.role, (index, request), bytes));
         }
-        let (mut running, timeout) = (JoinSet::new(), time_left(begun));
+        let mut running = JoinSet::new();
+        let relayed = Progress::default();
+        let grace = STRAGGLER_GRACE + self.endpoint.allowance(plan.relays.values().map(|(target, _)| target));
         for (target, pieces) in plan.relays.into_values() {
             let (endpoint, reservation) = (self.endpoint.clone(), reservation.clone());
-            let relaying = async move {
-                let _reservation = reservation;
-                relay(&endpoint, &target, pieces, timeout).await
-            };
-            running.spawn(relaying.in_current_span());
+            let relaying = async move { reservation.track(relay(&endpoint, &target, pieces)).await };
+            running.spawn(progress::inherit(relayed.track(relaying)).in_current_span());
         }
         for (disk, pieces) in plan.local.into_values() {
             let reservation = reservation.clone();
             let writing = async move {
                 let _reservation = reservation;
                 let ids: Vec<PieceId> = pieces.iter().map(|(id, _)| *id).collect();
-                let written = tokio::time::timeout(timeout, write_all(&disk, pieces)).await;
+                let written = tokio::time::timeout(RELAY_TIMEOUT, write_all(&disk, pieces)).await;
                 written.unwrap_or_else(|_| all_failed(ids, &local_timeout()))
             };
             running.spawn(writing.instrument(wmall_traces::step("write and sync")).in_current_span());
         }
-        collect_receipts(running, &mut items).await;
+        collect_receipts(running, &mut items, &relayed, grace).await;
         Ok(items
             .into_iter()
             .map(|item| item.and_then(|item| conclude(item.own_slot, item.outcome)))
@@ -158,15 +157,10 @@ async fn write_all(disk: &Arc<DiskStore>, pieces: Pieces<NewPiece>) -> Results {
 }
 
 /// Sends one node its pieces, as a batch without further relays.
-async fn relay(
-    endpoint: &Endpoint,
-    target: &Target,
-    pieces: Pieces<(PutRequest, Bytes)>,
-    timeout: Duration,
-) -> Results {
+async fn relay(endpoint: &Endpoint, target: &Target, pieces: Pieces<(PutRequest, Bytes)>) -> Results {
     let (ids, (requests, bodies)): (Vec<_>, (Vec<_>, Vec<_>)) = pieces.into_iter().unzip();
     let calling = async {
-        let mut call = endpoint.open(target, &DataRequest::PutBatch(requests).into(), timeout).await?;
+        let mut call = endpoint.open(target, &DataRequest::PutBatch(requests).into(), RELAY_TIMEOUT).await?;
         for body in bodies {
             // A node that rejects the batch stops reading, and its response has the reason.
             if call.write(body).await.is_err() {
@@ -197,12 +191,15 @@ fn all_failed(ids: Vec<PieceId>, error: &RpcError) -> Results {
 
 /// Records results until all writes and relays have finished, or until every chunk has the receipts that it
 /// needs and the grace period for the rest has expired. Late writes continue in the background.
-async fn collect_receipts(mut running: JoinSet<Results>, items: &mut [Result<Item, RpcError>]) {
-    let mut deadline = None;
+async fn collect_receipts(
+    mut running: JoinSet<Results>,
+    items: &mut [Result<Item, RpcError>],
+    relayed: &Progress,
+    grace: Duration,
+) {
     loop {
         let joined = if items.iter().flatten().all(|item| item.outcome.receipts.len() >= item.wanted) {
-            let deadline = *deadline.get_or_insert_with(|| tokio::time::Instant::now() + STRAGGLER_GRACE);
-            tokio::time::timeout_at(deadline, running.join_next()).await.ok().flatten()
+            relayed.timeout(grace, running.join_next()).await.ok().flatten()
         } else {
             running.join_next().await
         };

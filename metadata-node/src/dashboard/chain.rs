@@ -7,6 +7,7 @@ use tokio::sync::{Notify, watch};
 use wmall_client_light::{ChainConfig, ChainError, Network, chain_health};
 use wmall_dashboard::{BlockFacts, Validator, ValidatorAnswer};
 use wmall_proto::health::Finding;
+use wmall_proto::network::{CHAIN_NETWORK, NetworkStatus};
 
 /// Polling interval while the dashboard is being viewed. `IDLE` applies otherwise.
 const LIVE: Duration = Duration::from_secs(1);
@@ -23,6 +24,7 @@ const PROOF_LIMIT: Duration = Duration::from_secs(10);
 struct Heard {
     validators: Vec<Validator>,
     findings: Vec<Finding>,
+    network: NetworkStatus,
     at: Instant,
 }
 
@@ -45,8 +47,9 @@ impl ChainWatch {
     pub(super) async fn run(&self) {
         loop {
             let _ = tokio::time::timeout(IDLE, self.asked.notified()).await;
-            let answers = self.client.statuses().await;
-            let findings = chain_health(&answers);
+            let (answers, links) = tokio::join!(self.client.statuses(), self.client.links());
+            let network = links.status();
+            let findings = [chain_health(&answers), network.findings(&CHAIN_NETWORK)].concat();
             let all = answers.into_iter().map(|(address, status)| match status {
                 Err(_) => Validator { name: address.to_string(), answer: None },
                 Ok(status) => Validator {
@@ -61,7 +64,12 @@ impl ChainWatch {
                     }),
                 },
             });
-            self.latest.send_replace(Some(Heard { validators: all.collect(), findings, at: Instant::now() }));
+            self.latest.send_replace(Some(Heard {
+                validators: all.collect(),
+                findings,
+                network,
+                at: Instant::now(),
+            }));
             tokio::time::sleep(LIVE).await;
         }
     }
@@ -85,6 +93,11 @@ impl ChainWatch {
     pub(super) fn findings(&self) -> Vec<Finding> {
         self.asked.notify_one();
         self.latest.borrow().as_ref().map(|heard| heard.findings.clone()).unwrap_or_default()
+    }
+
+    /// Returns the links between the validators, from the latest poll.
+    pub(super) fn network(&self) -> NetworkStatus {
+        self.latest.borrow().as_ref().map(|heard| heard.network.clone()).unwrap_or_default()
     }
 
     /// Fetches the final block at `height` and verifies its proof.

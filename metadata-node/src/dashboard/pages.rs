@@ -14,10 +14,11 @@ use axum::routing::get;
 use wmall_client_light::ChainError;
 use wmall_dashboard::{
     FileFacts, Head, LIVE_PATH, Overview, SCRIPT, SCRIPT_PATH, STYLE, STYLE_PATH, block_page, bucket_page,
-    buckets_page, file_page, message_page, node_page, overview_page, overview_sections,
+    buckets_page, file_page, message_page, network_page, node_page, overview_page, overview_sections,
 };
 use wmall_proto::chunk::ChunkView;
 use wmall_proto::health::{access_health, gateway_health};
+use wmall_proto::network::STORE_NETWORK;
 use wmall_proto::rpc::{CallKind, Query, QueryReply};
 use wmall_proto::status::{ClusterStatus, NodeState};
 use wmall_proto::{BucketName, DiskId, FileId, ObjectName, Role};
@@ -75,6 +76,7 @@ pub(super) fn router(dashboard: Arc<Dashboard>) -> axum::Router {
         .route("/", get(overview))
         .route(LIVE_PATH, get(live))
         .route("/nodes/{name}", get(node))
+        .route("/network", get(network))
         .route("/buckets", get(buckets))
         .route("/buckets/{name}", get(bucket))
         .route("/buckets/{name}/download", get(download))
@@ -203,6 +205,7 @@ impl Dashboard {
             validators: validators.as_deref(),
             other_findings: &[
                 gateway_health(&seen.gateways),
+                seen.network.findings(&STORE_NETWORK),
                 access_health(self.state.is_access_held().unwrap_or_default()),
                 self.chain_findings().unwrap_or_default(),
             ]
@@ -274,6 +277,14 @@ async fn node(State(dashboard): Shared, Path(name): Path<String>, visitor: Visit
     node_page(dashboard.head(&seen, &reader), &name)
         .map(Html)
         .ok_or_else(|| missing("data node with this name"))
+}
+
+async fn network(State(dashboard): Shared, visitor: Visitor) -> Page {
+    let reader = shown(&dashboard.reader(&visitor)?);
+    let seen = dashboard.seen().await?;
+    let of_chain = dashboard.chain.as_ref().map(|chain| chain.network()).unwrap_or_default();
+    let links = [seen.network.between_sites(), of_chain.between_sites()].concat();
+    Ok(Html(network_page(dashboard.head(&seen, &reader), &links)))
 }
 
 async fn buckets(State(dashboard): Shared, RawQuery(query): RawQuery, visitor: Visitor) -> Page {

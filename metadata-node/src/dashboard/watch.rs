@@ -9,7 +9,8 @@ use std::time::{Duration, Instant};
 use tokio::sync::{Notify, watch};
 use wmall_dashboard::{Sample, TRAFFIC_SPAN_MS, Traffic};
 use wmall_proto::health::GatewayStatus;
-use wmall_proto::release::GATEWAYS;
+use wmall_proto::network::NetworkStatus;
+use wmall_proto::release::{GATEWAYS, WIDE_AREA};
 use wmall_proto::rpc::{MetadataRequest, Response};
 use wmall_proto::status::ClusterStatus;
 use wmall_transport::Endpoint;
@@ -33,6 +34,7 @@ const LIMIT: Duration = Duration::from_secs(3);
 pub(super) struct Seen {
     pub(super) status: Arc<ClusterStatus>,
     pub(super) gateways: Arc<[GatewayStatus]>,
+    pub(super) network: Arc<NetworkStatus>,
     pub(super) at: Instant,
 }
 
@@ -115,7 +117,23 @@ impl StatusWatch {
         let status = Arc::new(self.ask().await?);
         let gateways =
             if status.feature_level >= GATEWAYS { self.ask_for_gateways().await? } else { Vec::new() };
-        Some(Seen { status, gateways: gateways.into(), at: Instant::now() })
+        let network = if status.feature_level >= WIDE_AREA {
+            self.ask_for_network().await?
+        } else {
+            NetworkStatus::default()
+        };
+        Some(Seen { status, gateways: gateways.into(), network: network.into(), at: Instant::now() })
+    }
+
+    async fn ask_for_network(&self) -> Option<NetworkStatus> {
+        if is_leader(&self.source.raft) {
+            return Some(self.source.links.latest());
+        }
+        let leader = target(&leader(&self.source.raft)?)?;
+        match self.endpoint.call(&leader, &MetadataRequest::Network.into(), LIMIT).await {
+            Ok(Response::Network(network)) => Some(network),
+            _ => None,
+        }
     }
 
     async fn ask_for_gateways(&self) -> Option<Vec<GatewayStatus>> {

@@ -32,7 +32,7 @@ use wmall_state::{Expected, State};
 use wmall_traces::Frame;
 use wmall_transport::{Endpoint, Target};
 
-use super::{Liveness, Proposer};
+use super::{LinkMonitor, Liveness, Proposer};
 use crate::types::Raft;
 
 /// Timeout for the response to a challenge.
@@ -84,6 +84,7 @@ pub(crate) fn outcomes(metrics: &Metrics) -> Result<IntCounterVec, MetricsError>
 /// The task that challenges disks while this member is the leader.
 pub(crate) struct Challenger {
     pub(crate) outcomes: IntCounterVec,
+    pub(crate) links: Arc<LinkMonitor>,
     pub(crate) cluster: ClusterId,
     pub(crate) raft: Raft,
     pub(crate) state: Arc<State>,
@@ -238,7 +239,7 @@ impl Challenger {
             // would show.
             tokio::time::sleep(DEADLINE).await;
             let silent = self.liveness.silent(&self.state.topology(), Instant::now());
-            outcome = match silent.contains(&disk.id) {
+            outcome = match silent.contains(&disk.id) || self.links.is_cut_off_from(&target).await {
                 true => Outcome::Unclear,
                 false => self.ask(&target, disk, &challenge, &expected).await,
             };

@@ -19,6 +19,7 @@ use wmall_proto::{ErrorCode, NodeName, RequestId, Role, RpcError, codec};
 use wmall_state::State;
 use wmall_state::command::{Batch, Command, Envelope};
 use wmall_traces::Frame;
+use wmall_transport::progress::Progress;
 use wmall_transport::{Holder, Reservation, Room};
 
 use super::{ClusterClock, Volumes};
@@ -43,8 +44,8 @@ const MAX_COMMAND: usize = 4 << 20;
 const TEST_DECODE_ABOVE: usize = 512 << 10;
 /// Maximum number of Raft entries in flight.
 const IN_FLIGHT: usize = 3;
-/// Timeout for committing a command. After it the outcome is unknown, and the caller retries with the same
-/// request id.
+/// How long a command waits while replication makes no progress. Its outcome is then unknown, and the caller retries
+/// with the same request id.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 struct Waiting {
@@ -64,6 +65,7 @@ pub struct Proposer {
     own: Holder,
     volumes: Arc<Volumes>,
     state: Arc<State>,
+    replication: Progress,
 }
 
 impl Proposer {
@@ -74,12 +76,13 @@ impl Proposer {
         name: NodeName,
         volumes: Arc<Volumes>,
         state: Arc<State>,
+        replication: Progress,
     ) -> Self {
         let (queue, waiting) = mpsc::channel((COMMANDS.room + COMMANDS.reserve) as usize);
         tokio::spawn(run(raft, clock, waiting));
         let (commands, bytes) = (Room::new(COMMANDS), Room::new(BYTES));
         let own = Arc::new(Actor { role: Role::Metadata, name });
-        Self { queue, commands, bytes, own, volumes, state }
+        Self { queue, commands, bytes, own, volumes, state, replication }
     }
 
     /// Proposes a command on this member's own behalf and waits for the result.
@@ -150,7 +153,7 @@ impl Proposer {
         let full = || RpcError::new(ErrorCode::Busy, "the metadata leader's command queue is full");
         let _places = self.places(&holder, bytes)?;
         self.queue.try_send(Waiting { envelope, bytes, _places, reply }).map_err(|_| full())?;
-        match tokio::time::timeout(TIMEOUT, answer).await {
+        match self.replication.timeout(TIMEOUT, self.replication.share(answer)).await {
             Ok(Ok(answer)) => answer,
             Ok(Err(_)) => Err(RpcError::new(ErrorCode::ShuttingDown, "the metadata node is stopping")),
             Err(_) => Err(RpcError::new(
@@ -261,6 +264,7 @@ mod tests {
         for bytes in [1, MAX_COMMAND] {
             let (commands, room) = (Room::new(COMMANDS), Room::new(BYTES));
             let proposer = Proposer {
+                replication: Progress::default(),
                 queue: queue.clone(),
                 commands,
                 bytes: room,

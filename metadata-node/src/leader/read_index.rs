@@ -1,60 +1,171 @@
-//! Linearizable reads. Readers that arrive while a read-index round is in flight share the next round (Raft
-//! dissertation, section 6.4).
+//! Linearizable reads (Raft dissertation, section 6.4). After a read has arrived, a majority must confirm that it still
+//! follows this leader. No clock is involved.
+//!
+//! Readers that arrive together share a round of heartbeats. A follower that forwards a read confirms the leader by doing
+//! so, which among three members makes the round unnecessary. openraft's own check fails on links whose round trip
+//! exceeds the heartbeat interval.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
-use openraft::error::{CheckIsLeaderError, RaftError};
+use futures_util::stream::{FuturesUnordered, StreamExt};
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use openraft::{EffectiveMembership, LogId, Vote};
 use tokio::sync::{mpsc, oneshot};
 use wmall_proto::{ErrorCode, RpcError};
 use wmall_traces::Frame;
 
 use super::propose::not_leader;
-use crate::types::Raft;
+use crate::raft::{Peers, Remote};
+use crate::types::{Member, Raft};
 
 /// Maximum number of queued readers.
 const QUEUE: usize = 8192;
-/// Timeout for one read-index round.
+/// Timeout for a read.
 const TIMEOUT: Duration = Duration::from_secs(5);
+const HEARTBEAT_TIMEOUT: Duration = Duration::from_millis(500);
+/// The next round starts after this time, even if the previous one is still in flight.
+const OVERLAP_AFTER: Duration = Duration::from_millis(20);
 
 type Waiting = oneshot::Sender<Result<(), RpcError>>;
+
+/// A follower's vote, as it was after the call that it forwards had begun.
+#[derive(Clone, Copy)]
+pub(crate) struct Witness {
+    pub(crate) member: u64,
+    /// The term and the leader's id.
+    pub(crate) vote: (u64, u64),
+}
+
+tokio::task_local! {
+    static WITNESS: Witness;
+}
+
+impl Witness {
+    /// Runs the handler of a forwarded call.
+    pub(crate) fn confirms<F: Future>(self, handling: F) -> impl Future<Output = F::Output> {
+        WITNESS.scope(self, handling)
+    }
+}
 
 /// Handle for waiting until a local read is linearizable.
 #[derive(Clone)]
 pub struct ReadIndex {
+    raft: Raft,
     queue: mpsc::Sender<Waiting>,
 }
 
 impl ReadIndex {
     /// Spawns the task that runs read-index rounds and returns a handle to it.
-    pub fn start(raft: Raft) -> Self {
+    pub(crate) fn start(raft: Raft, peers: Arc<Peers>) -> Self {
         let (queue, waiting) = mpsc::channel(QUEUE);
-        tokio::spawn(run(raft, waiting));
-        Self { queue }
+        tokio::spawn(run(raft.clone(), peers, waiting));
+        Self { raft, queue }
     }
 
     /// Returns once this member's state includes every write that was acknowledged before the call.
     pub async fn wait(&self) -> Result<(), RpcError> {
         let _frame = Frame::enter("waiting for the read index");
+        if let Ok(witness) = WITNESS.try_with(Clone::clone)
+            && Box::pin(within_timeout(confirm_by(&self.raft, witness))).await?
+        {
+            return Ok(());
+        }
         let (sender, receiver) = oneshot::channel();
         let full = |_| RpcError::new(ErrorCode::Busy, "the metadata leader's read queue is full");
         self.queue.try_send(sender).map_err(full)?;
-        let gone = |_| RpcError::new(ErrorCode::ShuttingDown, "the metadata node is stopping");
-        receiver.await.map_err(gone)?
+        receiver.await.map_err(stopped)?
     }
 }
 
-async fn run(raft: Raft, mut waiting: mpsc::Receiver<Waiting>) {
-    let mut round = Vec::new();
-    while waiting.recv_many(&mut round, QUEUE).await > 0 {
-        let outcome = match tokio::time::timeout(TIMEOUT, raft.ensure_linearizable()).await {
-            Ok(Ok(_)) => Ok(()),
-            Ok(Err(error)) => Err(refused(&error)),
-            Err(_) => Err(no_quorum()),
-        };
-        for reader in round.drain(..) {
-            let _ = reader.send(outcome.clone());
+/// The leader's state at the start of a read.
+struct Leadership {
+    vote: Vote<u64>,
+    committed: Option<LogId<u64>>,
+    membership: Arc<EffectiveMembership<u64, Member>>,
+}
+
+impl Leadership {
+    async fn of(raft: &Raft) -> Result<Self, RpcError> {
+        let reading = raft.with_raft_state(|state| {
+            state.server_state.is_leader().then(|| Self {
+                vote: *state.vote_ref(),
+                committed: state.committed,
+                membership: state.membership_state.effective().clone(),
+            })
+        });
+        reading.await.map_err(stopped)?.ok_or_else(|| not_leader(crate::raft::leader(raft).as_ref()))
+    }
+
+    /// Returns whether the leader and these followers are a majority, in both configurations of a membership change.
+    fn has_majority(&self, followers: &BTreeSet<u64>) -> bool {
+        let confirms = |id: &&u64| **id == self.vote.leader_id.node_id || followers.contains(id);
+        let mut configurations = self.membership.membership().get_joint_config().iter();
+        configurations.all(|voters| 2 * voters.iter().filter(confirms).count() > voters.len())
+    }
+
+    /// Waits for the committed entries. Only an entry of its own shows a leader what its predecessors have committed.
+    async fn until_applied(&self, raft: &Raft) -> Result<(), RpcError> {
+        let is_enough =
+            |applied: LogId<u64>| Some(applied) >= self.committed && applied.leader_id >= self.vote.leader_id;
+        raft.metrics()
+            .wait_for(|metrics| metrics.last_applied.is_some_and(is_enough))
+            .await
+            .map(drop)
+            .map_err(stopped)
+    }
+}
+
+/// Returns false if the witness is not enough.
+async fn confirm_by(raft: &Raft, witness: Witness) -> Result<bool, RpcError> {
+    let leadership = Leadership::of(raft).await?;
+    let leader = leadership.vote.leader_id;
+    if witness.vote != (leader.term, leader.node_id) || !leadership.has_majority(&[witness.member].into()) {
+        return Ok(false);
+    }
+    leadership.until_applied(raft).await.map(|()| true)
+}
+
+async fn confirm_by_heartbeats(raft: Raft, peers: Arc<Peers>) -> Result<(), RpcError> {
+    let leadership = Leadership::of(&raft).await?;
+    let Leadership { vote, ref membership, .. } = leadership;
+    let mut heartbeats = FuturesUnordered::new();
+    for id in membership.voter_ids().filter(|id| *id != vote.leader_id.node_id) {
+        let Some(member) = membership.get_node(&id).cloned() else { continue };
+        let remote = Remote { peers: peers.clone(), id, member };
+        let heartbeat =
+            AppendEntriesRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
+        heartbeats.push(tokio::spawn(async move { (id, remote.append(heartbeat, HEARTBEAT_TIMEOUT).await) }));
+    }
+    let mut followers = BTreeSet::new();
+    while !leadership.has_majority(&followers) {
+        match heartbeats.next().await.ok_or_else(no_quorum)? {
+            Ok((id, Ok(AppendEntriesResponse::Success))) => drop(followers.insert(id)),
+            Ok((_, Ok(AppendEntriesResponse::HigherVote(_)))) => return Err(not_leader(None)),
+            _ => {}
         }
     }
+    leadership.until_applied(&raft).await
+}
+
+async fn run(raft: Raft, peers: Arc<Peers>, mut waiting: mpsc::Receiver<Waiting>) {
+    let mut arrived = Vec::new();
+    while waiting.recv_many(&mut arrived, QUEUE).await > 0 {
+        let readers = std::mem::take(&mut arrived);
+        let confirming = within_timeout(confirm_by_heartbeats(raft.clone(), peers.clone()));
+        let round = tokio::spawn(async move {
+            let outcome = confirming.await;
+            for reader in readers {
+                let _ = reader.send(outcome.clone());
+            }
+        });
+        let _ = tokio::time::timeout(OVERLAP_AFTER, round).await;
+    }
+}
+
+async fn within_timeout<T>(work: impl Future<Output = Result<T, RpcError>>) -> Result<T, RpcError> {
+    tokio::time::timeout(TIMEOUT, work).await.map_err(|_| no_quorum())?
 }
 
 fn no_quorum() -> RpcError {
@@ -62,14 +173,6 @@ fn no_quorum() -> RpcError {
         .hint("check that a majority of the metadata nodes is up: `wmall status`")
 }
 
-fn refused(error: &RaftError<u64, CheckIsLeaderError<u64, crate::types::Member>>) -> RpcError {
-    match error {
-        RaftError::APIError(CheckIsLeaderError::ForwardToLeader(forward)) => {
-            not_leader(forward.leader_node.as_ref())
-        }
-        RaftError::APIError(CheckIsLeaderError::QuorumNotEnough(_)) => no_quorum(),
-        RaftError::Fatal(fatal) => {
-            RpcError::new(ErrorCode::ShuttingDown, format!("this metadata node stopped: {fatal}"))
-        }
-    }
+fn stopped(why: impl std::fmt::Display) -> RpcError {
+    RpcError::new(ErrorCode::ShuttingDown, format!("this metadata node is stopping: {why}"))
 }

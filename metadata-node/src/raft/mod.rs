@@ -2,6 +2,7 @@
 //! transport. They only translate between interfaces; the rules for commands are in the state machine.
 
 mod answers;
+mod appends;
 mod committed;
 mod leadership;
 mod log_store;
@@ -9,6 +10,7 @@ mod machine;
 mod network;
 mod peers;
 pub(crate) mod position;
+mod remote;
 mod size_policy;
 mod snapshot;
 mod snapshot_trigger;
@@ -20,5 +22,6 @@ pub use machine::Machine;
 pub use network::{Network, answer};
 pub use peers::NotAMember;
 pub(crate) use peers::{Peers, hello_all};
+pub(crate) use remote::Remote;
 pub use snapshot::{SnapshotError, SnapshotFolder, SnapshotSummary};
 pub(crate) use snapshot_trigger::snapshots_by_bytes;

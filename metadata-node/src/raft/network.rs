@@ -3,21 +3,25 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use openraft::error::{InstallSnapshotError, NetworkError, RPCError, RaftError, RemoteError, Unreachable};
+use openraft::error::{InstallSnapshotError, RPCError, RaftError};
 use openraft::network::{RPCOption, RaftNetwork, RaftNetworkFactory};
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, InstallSnapshotRequest, InstallSnapshotResponse,
     VoteRequest, VoteResponse,
 };
 use serde::Serialize;
-use serde::de::DeserializeOwned;
-use wmall_proto::rpc::{MetadataRequest, RaftCall, RaftRequest, RaftResponse, Response};
-use wmall_proto::{ErrorCode, RpcError, codec};
+use wmall_proto::rpc::{RaftCall, RaftRequest, RaftResponse, Response};
+use wmall_proto::{RpcError, codec};
 
+use super::appends::Appends;
 use super::peers::Peers;
+use super::remote::Remote;
 use super::snapshot::SnapshotFolder;
-use super::wire::{Envelope, WireEntry, decode, from_json, from_wire, malformed, to_json, to_wire};
-use crate::types::{Member, Raft, TypeConfig, target};
+use super::wire::{Envelope, WireEntry, decode, from_json, from_wire, malformed, to_json};
+use crate::types::{Member, Raft, TypeConfig};
+
+/// How long a part of a snapshot may make no progress. The response to the last part waits for the installation.
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Creates a [`Peer`] for each member.
 #[derive(Clone)]
@@ -33,50 +37,17 @@ impl Network {
 
 /// The Raft RPC client for one member.
 pub struct Peer {
-    peers: Arc<Peers>,
+    remote: Remote,
+    appends: Appends,
     snapshots: Arc<SnapshotFolder>,
-    id: u64,
-    member: Member,
 }
 
 impl RaftNetworkFactory<TypeConfig> for Network {
     type Network = Peer;
 
     async fn new_client(&mut self, id: u64, node: &Member) -> Peer {
-        Peer { peers: self.0.clone(), snapshots: self.1.clone(), id, member: node.clone() }
-    }
-}
-
-type CallError<E> = RPCError<u64, Member, RaftError<u64, E>>;
-
-impl Peer {
-    async fn call<T, E>(&self, request: RaftRequest, timeout: Duration) -> Result<T, CallError<E>>
-    where
-        T: DeserializeOwned,
-        E: std::error::Error + DeserializeOwned,
-    {
-        let no_name = || RpcError::internal("the member's name is invalid");
-        let target = target(&self.member).ok_or_else(no_name).map_err(lost)?;
-        let call = MetadataRequest::Raft(self.peers.address(&self.member, request)).into();
-        let answer = self.peers.endpoint().call(&target, &call, timeout).await;
-        let message = match answer.map_err(lost)? {
-            Response::Raft(answer) => self.peers.accept_response(&self.member, answer).map_err(lost)?,
-            _ => return Err(lost(malformed("unexpected response type".to_string()))),
-        };
-        let bytes = match message {
-            RaftResponse::Append(bytes) | RaftResponse::Vote(bytes) | RaftResponse::Snapshot(bytes) => bytes,
-            RaftResponse::Hello(_) => return Err(lost(malformed("unexpected `Hello` response"))),
-        };
-        let outcome: Result<T, RaftError<u64, E>> = from_json(&bytes).map_err(lost)?;
-        outcome.map_err(|error| RPCError::RemoteError(RemoteError::new(self.id, error)))
-    }
-}
-
-fn lost<E: std::error::Error>(error: RpcError) -> CallError<E> {
-    match error.code {
-        // openraft backs off from a peer that is reported as unreachable.
-        ErrorCode::Unreachable | ErrorCode::Denied => RPCError::Unreachable(Unreachable::new(&error)),
-        _ => RPCError::Network(NetworkError::new(&error)),
+        let remote = Remote { peers: self.0.clone(), id, member: node.clone() };
+        Peer { appends: Appends::new(remote.clone()), remote, snapshots: self.1.clone() }
     }
 }
 
@@ -86,30 +57,19 @@ impl RaftNetwork<TypeConfig> for Peer {
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<u64>, RPCError<u64, Member, RaftError<u64>>> {
-        if self.peers.is_silent() {
-            let aside = RpcError::new(
-                ErrorCode::Unreachable,
-                "this member's clock is too skewed for it to act as leader",
-            );
-            return Err(lost(aside));
-        }
-        let AppendEntriesRequest { vote, prev_log_id, entries, leader_commit } = request;
-        let head = to_json(&(vote, prev_log_id, leader_commit));
-        let tail: Vec<WireEntry> = entries.iter().map(to_wire).collect();
-        let bytes = codec::encode(&Envelope { head, tail });
-        self.call(RaftRequest::Append(bytes), option.hard_ttl()).await
+        self.appends.send(request, option.soft_ttl()).await
     }
 
     async fn install_snapshot(
         &mut self,
         request: InstallSnapshotRequest<TypeConfig>,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<InstallSnapshotResponse<u64>, RPCError<u64, Member, RaftError<u64, InstallSnapshotError>>>
     {
         self.snapshots.record_sending();
         let InstallSnapshotRequest { vote, meta, offset, data, done } = request;
         let bytes = codec::encode(&Envelope { head: to_json(&(vote, meta, offset, done)), tail: data });
-        self.call(RaftRequest::Snapshot(bytes), option.hard_ttl()).await
+        self.remote.call(RaftRequest::Snapshot(bytes), SNAPSHOT_TIMEOUT).await
     }
 
     async fn vote(
@@ -117,7 +77,7 @@ impl RaftNetwork<TypeConfig> for Peer {
         request: VoteRequest<u64>,
         option: RPCOption,
     ) -> Result<VoteResponse<u64>, RPCError<u64, Member, RaftError<u64>>> {
-        self.call(RaftRequest::Vote(to_json(&request)), option.hard_ttl()).await
+        self.remote.call(RaftRequest::Vote(to_json(&request)), option.hard_ttl()).await
     }
 }
 
@@ -145,6 +105,7 @@ pub async fn answer(raft: &Raft, peers: &Peers, call: RaftCall) -> Result<Respon
             RaftResponse::Vote(outcome(raft.vote(request).await)?)
         }
         RaftRequest::Hello => RaftResponse::Hello(peers.known(call.from)),
+        RaftRequest::Forward(_) => return Err(malformed("a forwarded call cannot be forwarded again")),
     };
     Ok(peers.answer(response))
 }

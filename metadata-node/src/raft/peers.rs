@@ -24,6 +24,7 @@ use wmall_proto::rpc::{
 use wmall_proto::status::ProcessFacts;
 use wmall_proto::{ErrorCode, Incarnation, NodeName, Release, RpcError};
 use wmall_runtime::live;
+use wmall_transport::progress::Progress;
 use wmall_transport::{Endpoint, Target};
 
 use super::answers::Answers;
@@ -92,6 +93,8 @@ pub struct Peers {
     /// Status of this member's backups, which is included in its responses.
     backups: Arc<BackupWatch>,
     answers: Answers,
+    /// Progress of the entries and snapshots that are being sent.
+    pub(crate) replication: Progress,
     raft: OnceLock<Raft>,
     /// Whether outgoing appends are suppressed, so that the others elect a new leader.
     silent: AtomicBool,
@@ -123,6 +126,7 @@ impl Peers {
             volumes,
             backups,
             answers: Answers::default(),
+            replication: Progress::default(),
             raft: OnceLock::new(),
             silent: AtomicBool::new(false),
             acknowledged: Mutex::default(),
@@ -147,6 +151,12 @@ impl Peers {
     /// Returns the record of the other members' last responses.
     pub(crate) fn answers(&self) -> &Answers {
         &self.answers
+    }
+
+    /// Returns the term and the candidate of this member's durable vote.
+    pub(crate) fn vote(&self) -> (u64, u64) {
+        let leader = self.log.vote().unwrap_or_default().leader_id;
+        (leader.term, leader.node_id)
     }
 
     /// Returns the endpoint used for outgoing calls.
@@ -186,7 +196,7 @@ impl Peers {
     }
 
     /// Wraps a message for another member, addressed to the incarnation listed in the membership.
-    pub(super) fn address(&self, to: &Member, message: RaftRequest) -> RaftCall {
+    pub(crate) fn address(&self, to: &Member, message: RaftRequest) -> RaftCall {
         RaftCall {
             from: self.born.id,
             incarnation: self.born.incarnation,
@@ -229,7 +239,7 @@ impl Peers {
     ///
     /// `Hello` is exempt from the sender check: it changes no Raft state, and it is how a recreated member
     /// learns that it is invalid.
-    pub(super) fn check_call_incarnations(&self, call: &RaftCall) -> Result<(), RpcError> {
+    pub(crate) fn check_call_incarnations(&self, call: &RaftCall) -> Result<(), RpcError> {
         let stranger = |what: &str| {
             RpcError::new(ErrorCode::Denied, format!("{what} does not match the Raft membership"))
         };
@@ -294,8 +304,7 @@ impl Peers {
         if self.log.is_pristine() || members.is_empty() {
             return None;
         }
-        let vote = self.log.vote().unwrap_or_default();
-        let leader = (vote.leader_id.term, vote.leader_id.node_id);
+        let leader = self.vote();
         let replicated = self.replicated().into_iter().find(|(id, _)| *id == asking);
         let replicated = replicated.map(|(_, index)| Acknowledged { leader, index });
         let heard = self.acknowledged.lock().unwrap_or_else(PoisonError::into_inner).get(&asking).copied();
@@ -307,8 +316,8 @@ impl Peers {
     /// Checks this member's incarnation and log against what the others know, before it joins Raft. Members
     /// that do not respond within [`HELLO`] are assumed to be down.
     pub(crate) async fn check_self(&self, others: &[(NodeName, Target)]) -> Result<(), NotAMember> {
-        let vote = self.log.vote().unwrap_or_default();
-        let (last, voted) = (self.log.last(), (vote.leader_id.term, vote.leader_id.node_id));
+        let last = self.log.last();
+        let voted = self.vote();
         for (name, known) in hello_all(&self.endpoint, self.born, others, HELLO).await {
             let Some(known) = known.1 else { continue };
             check_own_state(self.born, (last, voted), &known, name.as_str())?;

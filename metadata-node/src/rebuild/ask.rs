@@ -7,6 +7,7 @@ use wmall_manifest::{Block, Stripe, begins_block};
 use wmall_proto::feed::PoolChunk;
 use wmall_proto::rpc::{DataRequest, ListRequest, MetadataRequest, PiecePage, ReadRequest, Response};
 use wmall_proto::{Address, ChunkId, DiskId, ErrorCode, NodeName, PoolId, Role, RpcError, Topology};
+use wmall_transport::progress;
 use wmall_transport::{Endpoint, Target, collect};
 
 use super::found::{Found, RebuildError, TIMEOUT, TRIES};
@@ -222,5 +223,5 @@ async fn read_piece(
     let late = |_| {
         RpcError::new(ErrorCode::Timeout, format!("timed out while reading a piece from {}", target.node))
     };
-    Ok(tokio::time::timeout(TIMEOUT, reading).await.map_err(late)??.concat())
+    Ok(progress::timeout(TIMEOUT, reading).await.map_err(late)??.concat())
 }

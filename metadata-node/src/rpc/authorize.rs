@@ -92,6 +92,8 @@ fn need_of(request: &MetadataRequest) -> Need<'_> {
         | MetadataRequest::LookUpKey(_)
         | MetadataRequest::GatewayBeat(_)
         | MetadataRequest::Gateways
+        | MetadataRequest::Network
+        | MetadataRequest::Probe(_)
         | MetadataRequest::GrantKey { .. }
         | MetadataRequest::GetTopology { .. }
         | MetadataRequest::Status

@@ -7,6 +7,7 @@ mod authorize;
 mod batch;
 mod caller;
 mod commit;
+mod forward;
 mod grants;
 mod limits;
 mod nodes;
@@ -24,14 +25,14 @@ use wmall_proto::grant::GrantKey;
 use wmall_proto::identity::Actor;
 use wmall_proto::ids::ClusterId;
 use wmall_proto::join::JoinAddress;
-use wmall_proto::rpc::{CallKind, MetadataRequest, NameCommand, Request, Response};
+use wmall_proto::rpc::{CallKind, MetadataRequest, NameCommand, RaftCall, RaftRequest, Request, Response};
 use wmall_proto::topology::Topology;
 use wmall_proto::{DiskId, ErrorCode, RequestId, RpcError};
 use wmall_runtime::live;
 use wmall_runtime::metrics::CallMetrics;
 use wmall_runtime::ops::Telemetry;
 use wmall_runtime::report::report;
-use wmall_transport::{Handler, Incoming, Peer};
+use wmall_transport::{Handler, Holder, Incoming, Peer, Room};
 
 use self::caller::Caller;
 use self::limits::bounded;
@@ -43,6 +44,7 @@ use crate::raft;
 use crate::status::StatusSource;
 use crate::types::Raft;
 
+pub(crate) use forward::FORWARDED;
 pub(crate) use signature_cache::SignatureCache;
 use wmall_state::command::Command;
 use wmall_state::{Listing, State, UnavailableDisks};
@@ -74,25 +76,33 @@ pub struct Service {
     pub(crate) dashboard: Option<Arc<Dashboard>>,
     /// Rate limiter for recording denied requests in the audit log.
     pub(crate) refusals: Refusals,
+    /// The calls that this member is forwarding to the leader.
+    pub(crate) forwarded: Room<Holder>,
 }
 
 impl Handler for Service {
     async fn handle(&self, call: Incoming) {
-        let Incoming { peer, request, replier, .. } = call;
+        let Incoming { peer, request, mut replier, .. } = call;
         let (kind, started) = (request.kind(), Instant::now());
         if let Request::Metadata(MetadataRequest::Snapshot { local }) = request {
             let ok = self.send_snapshot(peer.actor(), local, replier).await;
             self.calls.record(kind.as_str(), ok, started);
             return;
         }
-        let answer = match request {
-            Request::Metadata(request) => self.serve(peer, request, false).await,
-            Request::Granting(request) => self.serve(peer, request, true).await,
-            Request::Data(_) | Request::Granted(..) | Request::Proven(..) => {
-                let reason = "this request must be sent to a data node; a metadata node stores no pieces";
-                Err(RpcError::new(ErrorCode::BadRequest, reason))
+        let may_forward = replier.may_forward();
+        let serving = async {
+            if let Request::Metadata(MetadataRequest::Raft(
+                call @ RaftCall { message: RaftRequest::Forward(bytes), .. },
+            )) = &request
+            {
+                return Box::pin(self.serve_forwarded(call, bytes)).await;
             }
+            if may_forward && let Some(answer) = Box::pin(self.forward(&peer, &request)).await {
+                return answer;
+            }
+            self.serve_here(peer, request).await
         };
+        let answer = replier.reporting(serving).await;
         self.calls.record(kind.as_str(), answer.is_ok(), started);
         self.dashboard.iter().for_each(|dashboard| dashboard.count(kind, started.elapsed()));
         replier.send(answer).await;
@@ -116,6 +126,17 @@ impl Service {
             tokio::spawn(async move { proposer.propose_act(None, by, Command::Note { act }).await });
         }
         error
+    }
+
+    async fn serve_here(&self, peer: Peer, request: Request) -> Result<Response, RpcError> {
+        match request {
+            Request::Metadata(request) => self.serve(peer, request, false).await,
+            Request::Granting(request) => self.serve(peer, request, true).await,
+            Request::Data(_) | Request::Granted(..) | Request::Proven(..) => {
+                let reason = "this request must be sent to a data node; a metadata node stores no pieces";
+                Err(RpcError::new(ErrorCode::BadRequest, reason))
+            }
+        }
     }
 
     async fn serve(
@@ -161,6 +182,10 @@ impl Service {
             }
             MetadataRequest::GatewayBeat(report) => self.gateway_beat(&peer.node, report).await,
             MetadataRequest::Gateways => self.gateways(),
+            MetadataRequest::Network => {
+                self.must_lead().map(|()| Response::Network(self.status.links.latest()))
+            }
+            MetadataRequest::Probe(nodes) => Ok(Response::Probed(self.endpoint.probe(nodes).await)),
             MetadataRequest::LookUpKey(id) => self.look_up_key(&id).await,
             MetadataRequest::ActFor { .. } => {
                 Err(RpcError::internal("a request for an access key was not unwrapped"))
@@ -222,11 +247,7 @@ impl Service {
             }
             MetadataRequest::CheckRange(claim) => {
                 self.own_disk(peer, claim.disk)?;
-                self.reads.wait().await?;
-                let state = self.state.clone();
-                let checking = move || state.check_range(&claim);
-                let checked = tokio::task::spawn_blocking(checking).await.map_err(RpcError::internal)?;
-                checked.map(Response::Range).map_err(|e| store_failed(&e))
+                self.check_range(claim).await
             }
             MetadataRequest::Report => Ok(Response::Report(Box::new(report(&self.telemetry)))),
             MetadataRequest::ChangeSetting { key, value } => {
@@ -242,6 +263,14 @@ impl Service {
                 self.proposer.propose_for(None, peer.actor(), Command::MarkDirty(disk)).await
             }
         }
+    }
+
+    async fn check_range(&self, claim: wmall_proto::range::RangeClaim) -> Result<Response, RpcError> {
+        self.reads.wait().await?;
+        let state = self.state.clone();
+        let checking = move || state.check_range(&claim);
+        let checked = tokio::task::spawn_blocking(checking).await.map_err(RpcError::internal)?;
+        checked.map(Response::Range).map_err(|e| store_failed(&e))
     }
 
     pub(crate) fn silent(&self, topology: &Topology) -> UnavailableDisks {

@@ -95,7 +95,10 @@ impl Service {
 
     async fn stop_view(&self, nodes: Vec<NodeName>) -> Result<StopView, RpcError> {
         let status = self.status.clone();
-        let walking = move || status.stop_view(nodes.into_iter().collect(), Instant::now());
+        let members = status.links.members();
+        let stops_member = members.iter().any(|member| nodes.contains(&member.node));
+        let network = status.links.measure(if stops_member { &members } else { &[] }).await;
+        let walking = move || status.stop_view(nodes.into_iter().collect(), &network, Instant::now());
         tokio::task::spawn_blocking(walking).await.map_err(RpcError::internal)?
     }
 

@@ -37,6 +37,8 @@ pub enum CallKind {
     GatewayBeat,
     Gateways,
     GrantKey,
+    Network,
+    Probe,
     // Calls to data nodes.
     Challenge = 64,
     ListPieces,
@@ -99,6 +101,8 @@ impl CallKind {
         Self::ReadBatch,
         Self::ClaimPiece,
         Self::ReadLeaf,
+        Self::Network,
+        Self::Probe,
     ];
 
     /// Returns the name that is used as a metric label.
@@ -136,6 +140,8 @@ impl CallKind {
             Self::GatewayBeat => "gateway_beat",
             Self::Gateways => "gateways",
             Self::GrantKey => "grant_key",
+            Self::Network => "network",
+            Self::Probe => "probe",
             Self::Challenge => "challenge",
             Self::ListPieces => "list_pieces",
             Self::Attest => "attest",

@@ -140,6 +140,10 @@ pub enum Response {
     /// Response to [`Request::Granting`] while grants are enforced: the inner response, and a grant for the start of each
     /// file in it. The inner response is encoded, so that decoding cannot recurse.
     Granted(Vec<u8>, Vec<crate::grant::Grant>),
+    /// Response to [`MetadataRequest::Network`].
+    Network(crate::network::NetworkStatus),
+    /// Response to [`MetadataRequest::Probe`]: the path to each node that responded, in request order.
+    Probed(Vec<Option<crate::network::Path>>),
 }
 
 impl TryFrom<Response> for Written {

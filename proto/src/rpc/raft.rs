@@ -39,6 +39,8 @@ pub enum RaftRequest {
     Snapshot(Vec<u8>),
     /// Requests the receiver's incarnation and its knowledge of the cluster's membership.
     Hello,
+    /// A call that a follower forwards to its leader. The response is that of the call.
+    Forward(Vec<u8>),
 }
 
 /// Status that a metadata node reports about itself.

@@ -207,6 +207,10 @@ pub enum MetadataRequest {
         /// Whether the key must be the current one. Otherwise any member can respond.
         linearizable: bool,
     },
+    /// Returns the leader's last measurement of the links between nodes.
+    Network,
+    /// Measures the links from the called node to these nodes. Sent by the leader. Data nodes also serve this call.
+    Probe(Vec<(crate::Role, crate::NodeName, crate::Address)>),
 }
 
 /// Requests to data nodes. Data nodes also serve [`MetadataRequest::GetTopology`],
@@ -301,6 +305,8 @@ impl MetadataRequest {
             Self::GatewayBeat(_) => CallKind::GatewayBeat,
             Self::Gateways => CallKind::Gateways,
             Self::GrantKey { .. } => CallKind::GrantKey,
+            Self::Network => CallKind::Network,
+            Self::Probe(_) => CallKind::Probe,
         }
     }
 }

@@ -7,14 +7,17 @@ use bytes::Bytes;
 use quinn::RecvStream;
 use wmall_proto::{ErrorCode, RpcError};
 
+use crate::progress::Meter;
+
 /// The body of a request or response, read in parts as the network delivers them.
 pub struct Body {
     stream: RecvStream,
+    meter: Meter,
 }
 
 impl Body {
     pub(crate) fn new(stream: RecvStream) -> Self {
-        Self { stream }
+        Self { stream, meter: Meter::default() }
     }
 
     /// Returns the next part, or `None` at the end of the body.
@@ -26,7 +29,7 @@ impl Body {
     /// the future loses no data.
     pub async fn next_of(&mut self, most: usize) -> Result<Option<Bytes>, RpcError> {
         match self.stream.read_chunk(most, true).await {
-            Ok(chunk) => Ok(chunk.map(|c| c.bytes)),
+            Ok(chunk) => Ok(chunk.map(|c| c.bytes).inspect(|part| self.meter.add(part.len()))),
             Err(error) => {
                 Err(RpcError::new(ErrorCode::Unreachable, format!("the peer stopped sending: {error}")))
             }

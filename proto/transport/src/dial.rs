@@ -25,8 +25,9 @@ use crate::sockets::Sockets;
 
 /// Timeout of a DNS lookup when no IP address is known yet.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
-/// Total timeout for all handshakes of one dial.
+/// Total timeout for all handshakes of one dial: on loopback, and where packets may be slow or lost.
 const DIAL_TIMEOUT: Duration = Duration::from_millis(1500);
+const REMOTE_DIAL_TIMEOUT: Duration = Duration::from_millis(3500);
 /// Delay before the next address is tried. Also the lookup timeout when an IP address is already known.
 const HEAD_START: Duration = Duration::from_millis(250);
 /// Maximum number of resolved addresses that one dial tries.
@@ -175,7 +176,8 @@ pub(crate) async fn dial<T>(
 ) -> Result<(Connection, T), DialError> {
     let mut found = resolver.resolve(addresses).await.map_err(DialError::Nowhere)?;
     found.sort_by_key(|address| Some(*address) != answered);
-    let deadline = Instant::now() + DIAL_TIMEOUT;
+    let is_local = found.iter().all(|address| address.ip().is_loopback());
+    let deadline = Instant::now() + if is_local { DIAL_TIMEOUT } else { REMOTE_DIAL_TIMEOUT };
     // Shorten the head start so that all attempts begin within the first half of the timeout.
     let head_start = HEAD_START.min(DIAL_TIMEOUT / 2 / found.len().max(1) as u32);
     let (mut left, mut tries) = (found.into_iter(), JoinSet::new());

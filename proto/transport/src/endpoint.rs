@@ -168,9 +168,11 @@ impl Endpoint {
         self.pool.also_at(targets);
     }
 
-    /// Closes all connections and waits up to 500 ms for the peers to be notified.
+    /// Closes all connections and waits briefly for the peers to be notified.
     pub async fn close(&self) {
-        let _ = tokio::time::timeout(std::time::Duration::from_millis(500), self.sockets.close()).await;
+        // A client only sends its notifications. Waiting to repeat lost ones would add round trips to every command.
+        let ms = if self.server_tls.is_some() { 500 } else { 20 };
+        let _ = tokio::time::timeout(std::time::Duration::from_millis(ms), self.sockets.close()).await;
     }
 }
 
@@ -183,7 +185,8 @@ pub(crate) fn server_config(
     let mut config = ServerConfig::with_crypto(tls.clone());
     config
         .transport_config(tuning::transport(peer, small_buffers, window))
-        .migration(false)
+        // A NAT may give a client a new port at any time.
+        .migration(true)
         .max_incoming(MAX_INCOMING)
         .incoming_buffer_size(INCOMING_BUFFER)
         .incoming_buffer_size_total(INCOMING_BUFFER_TOTAL);

@@ -115,7 +115,7 @@ impl MemberErrors {
             }
             code if is_no_response(code) => {
                 RpcError::new(ErrorCode::Unreachable, because("no metadata node is responding"))
-                    .hint("check the addresses in the configuration, and that the metadata nodes are up")
+                    .hint("check the addresses in the configuration, that the metadata nodes are up, and that no firewall blocks UDP")
             }
             _ => error,
         }
@@ -231,7 +231,7 @@ mod tests {
         let majority = "check that a majority of the metadata nodes is up";
         let expected = "the metadata nodes have no leader; metadata-1: no answer within 1.5 s; metadata-2: does not lead";
         assert_eq!(said(&[SILENT, ASTRAY]).deadline_error(), error(ErrorCode::NoQuorum, expected, majority));
-        let addresses = "check the addresses in the configuration, and that the metadata nodes are up";
+        let addresses = "check the addresses in the configuration, that the metadata nodes are up, and that no firewall blocks UDP";
         let expected = "no metadata node is responding; metadata-1, metadata-2: no answer within 1.5 s";
         assert_eq!(
             said(&[SILENT, SILENT]).deadline_error(),

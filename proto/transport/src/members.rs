@@ -3,20 +3,22 @@
 //! An error about the request or the replicated state is final immediately. Any other error may be local to
 //! one member, so the next member is tried, and `MemberErrors` merges the errors.
 //!
+//! A follower forwards the call if it is much nearer than the leader, or if the caller cannot reach the leader.
+//!
 //! The configured members are only seeds. Members named by the cluster map or by a leader hint are used from
 //! then on, at the addresses given there. After a round without a response, seeds that are not among them are
 //! tried as well.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Once, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
-use wmall_proto::rpc::{Request, Response};
+use wmall_proto::rpc::{CallKind, Request, Response};
 use wmall_proto::{ErrorCode, MetadataAddress, NodeName, RpcError};
 
 use crate::endpoint::Endpoint;
 use crate::member_errors::MemberErrors;
-use crate::outgoing::Reply;
+use crate::outgoing::{Reply, Route};
 use crate::target::Target;
 
 /// Timeout for one round over the members. The first member's share is slightly longer than its own proposal
@@ -27,6 +29,16 @@ const RESERVED_TIME_DIVISOR: u32 = 16;
 /// Initial pause between rounds. It doubles up to `LONGEST_PAUSE`.
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
 const LONGEST_PAUSE: Duration = Duration::from_millis(800);
+/// Interval at which a caller that uses a distant member tries a near one, and one that uses a follower tries without.
+const REROUTE_EVERY: Duration = Duration::from_secs(10);
+
+/// How calls reach the leader.
+#[derive(Default)]
+struct Routing {
+    /// The follower that forwards them.
+    through: Option<NodeName>,
+    chosen: Option<Instant>,
+}
 
 /// The nodes to send calls to. Never empty, and bounded by the cluster map and the seeds.
 #[derive(Clone)]
@@ -50,8 +62,9 @@ pub struct Members {
     seeds: Vec<Target>,
     seeds_compared: Once,
     known: RwLock<Arc<KnownMembers>>,
-    /// Index of the last known leader in `targets`.
+    /// Index of the last known leader in `targets`, or of the follower that forwards to it.
     leader: AtomicUsize,
+    routing: Mutex<Routing>,
     next: AtomicUsize,
 }
 
@@ -81,7 +94,46 @@ impl Members {
         endpoint.also_at(&seeds);
         let known = RwLock::new(Arc::new(KnownMembers::new(seeds.clone())));
         let (leader, next) = Default::default();
-        Self { endpoint, seeds, seeds_compared: Once::new(), known, leader, next }
+        Self { endpoint, seeds, seeds_compared: Once::new(), known, leader, routing: Mutex::default(), next }
+    }
+
+    fn routing(&self) -> MutexGuard<'_, Routing> {
+        self.routing.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn route_at(&self, member: &Target) -> Route {
+        if self.routing().through.as_ref() == Some(&member.node) { Route::ToLeader } else { Route::Direct }
+    }
+
+    async fn ask(
+        &self,
+        route: Route,
+        member: &Target,
+        request: &Request,
+        timeout: Duration,
+    ) -> Result<Reply, RpcError> {
+        self.endpoint.open_by(route, member, request, timeout).await?.finish().await
+    }
+
+    /// Sorts indexes of `members` by distance. Equally near members keep their order.
+    async fn nearest_first(&self, members: &[Target], indexes: Vec<usize>, deadline: Instant) -> Vec<usize> {
+        let numbered = Vec::from_iter(indexes.iter().map(|&at| (at, &members[at])));
+        let sorting = self.endpoint.nearest_first(numbered, |(_, member)| *member);
+        let sorted = tokio::time::timeout(left(deadline) / 2, sorting).await;
+        sorted.map_or(indexes, |sorted| sorted.into_iter().map(|(at, _)| at).collect())
+    }
+
+    /// Returns the member with which a round starts.
+    async fn first(&self, members: &[Target], request: &Request, deadline: Instant) -> usize {
+        let last = self.leader.load(Ordering::Relaxed) % members.len();
+        // A near member that is cut off from the leader would serve an outdated map without an error.
+        let is_due = |at: Instant| at.elapsed() >= REROUTE_EVERY && request.kind() != CallKind::GetTopology;
+        if self.routing().chosen.is_none_or(is_due) {
+            *self.routing() = Routing { through: None, chosen: Some(Instant::now()) };
+        } else if self.endpoint.pool.distance(&members[last]).is_some() {
+            return last;
+        }
+        self.nearest_first(members, (last..members.len()).chain(0..last).collect(), deadline).await[0]
     }
 
     fn known(&self) -> Arc<KnownMembers> {
@@ -175,7 +227,9 @@ impl Members {
     pub async fn call_once(&self, request: &Request, timeout: Duration) -> Result<Response, RpcError> {
         let known = self.known();
         let at = self.leader.load(Ordering::Relaxed) % known.targets.len();
-        let answer = self.endpoint.call(&known.targets[at], request, timeout).await;
+        let member = &known.targets[at];
+        let answer =
+            self.ask(self.route_at(member), member, request, timeout).await.map(|reply| reply.response);
         answer.inspect_err(|error| self.skip_if_timed_out(error, at, known.targets.len()))
     }
 
@@ -256,7 +310,7 @@ impl Members {
         }
     }
 
-    /// Sends a request that needs no leader to any member, round-robin. Tries the next member after an error
+    /// Sends a request that needs no leader to the nearest members, in turn. Tries the next member after an error
     /// that may be local to one.
     pub async fn call_any(&self, request: &Request, timeout: Duration) -> Result<Response, RpcError> {
         self.around(request, timeout, ErrorCode::is_own_view).await
@@ -279,7 +333,10 @@ impl Members {
         let first = self.next.fetch_add(1, Ordering::Relaxed) % members.len();
         let (deadline, count) = (Instant::now() + timeout, known.targets.len());
         let mut said = MemberErrors::default();
-        for (i, member) in members[first..].iter().chain(&members[..first]).chain(seeds).enumerate() {
+        let order =
+            self.nearest_first(members, (first..members.len()).chain(0..first).collect(), deadline).await;
+        let order = Vec::from_iter(order.into_iter().map(|at| &members[at]).chain(seeds));
+        for (i, member) in order.into_iter().enumerate() {
             // Split the remaining time among the members not yet tried, so that an unresponsive one uses only
             // its share.
             let share = left(deadline) / (count - i) as u32;
@@ -295,18 +352,25 @@ impl Members {
     async fn round(&self, request: &Request, deadline: Instant) -> Result<Reply, RoundError> {
         let mut members = self.known().targets.clone();
         let (mut said, mut again) = (MemberErrors::default(), false);
-        let mut next = Some(self.leader.load(Ordering::Relaxed) % members.len());
+        let mut next = Some(self.first(&members, request, deadline).await);
+        // The follower that is asked a second time, to forward the call.
+        let mut forwarder = None;
         while let Some(at) = next {
             let time = share(left(deadline), members.len().saturating_sub(said.count()));
             if time.is_zero() {
                 break;
             }
             let member = members[at].clone();
-            let error = match self.endpoint.ask(&member, request, time).await {
-                Ok(reply) => {
-                    self.leader.store(at, Ordering::Relaxed);
-                    return Ok(reply);
+            let route = if forwarder == Some(at) { Route::ToLeader } else { self.route_at(&member) };
+            let answer = self.ask(route, &member, request, time).await;
+            if !answer.as_ref().is_err_and(|error| error.code.is_own_view()) {
+                self.leader.store(at, Ordering::Relaxed);
+                if forwarder == Some(at) {
+                    self.routing().through = Some(member.node.clone());
                 }
+            }
+            let error = match answer {
+                Ok(reply) => return Ok(reply),
                 Err(error) if !error.code.is_own_view() => return Err(RoundError::Verdict(error, said)),
                 Err(error) => error,
             };
@@ -321,18 +385,33 @@ impl Members {
             let hinted = members.iter().position(|m| Some(m.node.as_str()) == error.leader_name());
             said.record(&member.node, error);
             let code_of = |to: usize| said.code_of(&members[to].node);
+            let lacks_leader =
+                |to: usize| matches!(code_of(to), Some(ErrorCode::NotLeader | ErrorCode::NoQuorum));
+            let is_distant = |to: usize| {
+                !members[to].address.is_loopback()
+                    && !self.endpoint.remoteness([&members[to], &member])[0].is_zero()
+            };
             next = match hinted {
                 _ if full => None,
                 Some(to) if code_of(to) == Some(ErrorCode::Busy) => None,
+                Some(to) if route == Route::Direct && is_distant(to) => Some(*forwarder.insert(at)),
                 Some(to) if code_of(to).is_none() => Some(to),
                 // The hinted member was not the leader when it was tried, but may be by now. Retry it once.
-                Some(to) if to != at && !again && code_of(to) == Some(ErrorCode::NotLeader) => {
+                Some(to) if to != at && !again && lacks_leader(to) => {
                     again = true;
                     Some(to)
                 }
-                _ => (1..members.len())
-                    .map(|step| (at + step) % members.len())
-                    .find(|&to| code_of(to).is_none()),
+                _ => {
+                    let untried =
+                        (at..members.len()).chain(0..at).filter(|&to| code_of(to).is_none()).collect();
+                    let nearest = self.nearest_first(&members, untried, deadline).await.first().copied();
+                    // During an election, another round is better than waiting for a dead member.
+                    nearest.filter(|&to| {
+                        members[to].address.is_loopback()
+                            || self.endpoint.pool.distance(&members[to]).is_some()
+                            || !lacks_leader(at)
+                    })
+                }
             };
         }
         self.fall_back(&said);

@@ -4,24 +4,41 @@ use std::pin::pin;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use quinn::crypto::rustls::HandshakeData;
-use quinn::{ReadError, ReadExactError, RecvStream, SendStream, WriteError};
+use quinn::{ReadError, RecvStream, SendStream, WriteError};
 use tracing::Span;
 use wmall_proto::rpc::{Request, Response};
-use wmall_proto::{ErrorCode, RpcError, TRACED_ALPN, codec};
+use wmall_proto::{ErrorCode, Role, RpcError, codec};
 use wmall_traces::{Carried, Frame};
 
 use crate::body::Body;
 use crate::endpoint::Endpoint;
+use crate::measure::allowance;
 use crate::pool::connection_error;
+use crate::progress::{self, Meter};
 use crate::target::Target;
+use crate::tls::version;
+
+/// The time that even a call with a short timeout has to connect to another machine.
+const MIN_DIAL: Duration = Duration::from_secs(1);
+/// The slowest rate at which a peer may claim to receive and relay a request.
+const MIN_BYTES_PER_SECOND: f64 = 4096.0;
+/// How long a metadata node may claim to wait for replication, such as that of a snapshot to a new member.
+const MAX_REPLICATION: Duration = Duration::from_secs(6 * 3600);
+
+/// Which node serves a call.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Route {
+    /// The called node.
+    Direct,
+    /// The called node's leader.
+    ToLeader,
+}
 
 /// A call in flight whose header has been sent. The caller may write a body and then waits for the response.
 pub struct Call {
     target: Target,
     send: SendStream,
-    receive: RecvStream,
-    deadline: Instant,
+    awaited: Awaited,
     round_trip: Duration,
     /// The call's trace span, which ends with the call.
     _span: Span,
@@ -37,7 +54,7 @@ pub struct Reply {
 }
 
 impl Endpoint {
-    /// Makes a call that has no body in either direction, and waits at most `timeout` for the response.
+    /// Makes a call that has no body in either direction, with a timeout as for [`Self::open`].
     pub async fn call(
         &self,
         target: &Target,
@@ -63,37 +80,91 @@ impl Endpoint {
         self.pool.get(target).await
     }
 
-    /// Starts a call. `timeout` covers everything up to the response header.
+    /// Starts a call. It fails if it makes no [progress] for `timeout` before the response header. A distant
+    /// peer gets a few round trips more.
     pub async fn open(
         &self,
         target: &Target,
         request: &Request,
         timeout: Duration,
     ) -> Result<Call, RpcError> {
-        let deadline = Instant::now() + timeout;
+        self.open_by(Route::Direct, target, request, timeout).await
+    }
+
+    pub(crate) async fn open_by(
+        &self,
+        route: Route,
+        target: &Target,
+        request: &Request,
+        timeout: Duration,
+    ) -> Result<Call, RpcError> {
+        let started = Instant::now();
         let span = wmall_traces::call(request.kind().as_str(), &target.node);
         let _frame = Frame::with_peer(request.kind().as_str(), target.node.as_str());
         let opening = pin!(async {
             let connection = self.pool.get(target).await?;
-            let (mut send, receive) = connection.open_bi().await.map_err(|e| connection_error(target, &e))?;
-            let mut frame = codec::encode_frame(request);
-            if let Some(trace) = Carried::by(&span)
-                && may_carry_traces(&connection)
-            {
-                frame = [&codec::TRACED[..], &trace.to_bytes(), &frame].concat();
-            }
-            send.write_chunk(frame.into()).await.map_err(|e| not_written(target, e))?;
-            let round_trip = connection.rtt();
-            Ok(Call { target: target.clone(), send, receive, deadline, round_trip, _span: span, _frame })
+            let streams = connection.open_bi().await.map_err(|e| connection_error(target, &e))?;
+            Ok::<_, RpcError>((connection, streams))
         });
-        within(target, deadline, opening).await
+        let limit = if target.address.is_loopback() { timeout } else { timeout.max(MIN_DIAL) };
+        let (connection, (send, receive)) =
+            tokio::time::timeout(limit, opening).await.map_err(|_| late(target))??;
+        let mut frame = codec::encode_frame(request);
+        if let Some(trace) = Carried::by(&span)
+            && version(&connection) >= 2
+        {
+            frame = [&codec::TRACED[..], &trace.to_bytes(), &frame].concat();
+        }
+        if route == Route::ToLeader && version(&connection) >= 3 {
+            frame = [&codec::FORWARD[..], &frame].concat();
+        }
+        let timeout = timeout + allowance(&connection);
+        let waits_for_raft = if target.role == Role::Metadata { MAX_REPLICATION } else { Duration::ZERO };
+        let awaited = Awaited {
+            receive,
+            prefix: Vec::new(),
+            timeout,
+            deadline: started + timeout,
+            trusted_until: started + timeout + waits_for_raft,
+        };
+        let mut call =
+            Call { target: target.clone(), send, awaited, round_trip: connection.rtt(), _span: span, _frame };
+        call.write(frame.into()).await?;
+        Ok(call)
     }
 }
 
-/// Returns whether the negotiated protocol supports trace context.
-fn may_carry_traces(connection: &quinn::Connection) -> bool {
-    let data = connection.handshake_data().and_then(|data| data.downcast::<HandshakeData>().ok());
-    data.is_some_and(|data| data.protocol.as_deref() == Some(TRACED_ALPN))
+/// A response that has not begun yet.
+struct Awaited {
+    receive: RecvStream,
+    /// The bytes of a length prefix that have arrived.
+    prefix: Vec<u8>,
+    timeout: Duration,
+    deadline: Instant,
+    /// A later progress report ends the call, so that a faulty peer cannot keep the call open forever.
+    trusted_until: Instant,
+}
+
+impl Awaited {
+    /// Follows the peer's progress reports, and returns the length prefix of the response. Cancel-safe.
+    async fn prefix(&mut self, target: &Target) -> Result<[u8; 4], RpcError> {
+        loop {
+            match self.prefix.first_chunk() {
+                Some(&codec::PROGRESS) if Instant::now() >= self.trusted_until => return Err(late(target)),
+                Some(&codec::PROGRESS) => {
+                    self.prefix.clear();
+                    self.deadline = Instant::now() + self.timeout;
+                    progress::report();
+                }
+                Some(prefix) => return Ok(*prefix),
+                None => {}
+            }
+            let reading = read_part(&mut self.receive, 4 - self.prefix.len(), target);
+            let part =
+                tokio::time::timeout_at(self.deadline.into(), reading).await.map_err(|_| late(target))??;
+            self.prefix.extend_from_slice(&part);
+        }
+    }
 }
 
 impl Call {
@@ -104,43 +175,56 @@ impl Call {
 
     /// Sends part of the request body.
     pub async fn write(&mut self, part: Bytes) -> Result<(), RpcError> {
-        let Self { target, send, deadline, .. } = self;
-        let writing = async { send.write_chunk(part).await.map_err(|e| not_written(target, e)) };
-        within(target, *deadline, writing).await
+        let Self { target, send, awaited, .. } = self;
+        awaited.trusted_until += Duration::from_secs_f64(part.len() as f64 / MIN_BYTES_PER_SECOND);
+        let mut writing = pin!(send.write_chunk(part));
+        let written = tokio::select! {
+            biased;
+            written = &mut writing => written,
+            prefix = awaited.prefix(target) => {
+                prefix?;
+                tokio::time::timeout(awaited.timeout, writing).await.map_err(|_| late(target))?
+            }
+        };
+        written.map_err(|e| not_written(target, e))
     }
 
     /// Ends the request body and waits for the response.
     pub async fn finish(mut self) -> Result<Reply, RpcError> {
         // The response is still readable if the peer has already stopped the stream.
         let _ = self.send.finish();
-        let Self { target, mut receive, deadline, _span, _frame, .. } = self;
+        let Self { target, mut awaited, _span, _frame, .. } = self;
+        let length =
+            codec::check_frame_length(awaited.prefix(&target).await?).map_err(|e| malformed(&target, &e))?;
         let reading = async {
-            let mut prefix = [0u8; 4];
-            receive.read_exact(&mut prefix).await.map_err(|e| not_read(&target, e))?;
-            let length = codec::check_frame_length(prefix).map_err(|e| malformed(&target, &e))?;
-            let mut bytes = vec![0u8; length];
-            receive.read_exact(&mut bytes).await.map_err(|e| not_read(&target, e))?;
-            let answer: Result<Response, RpcError> =
-                codec::decode(&bytes).map_err(|e| malformed(&target, &e))?;
-            answer
+            let mut bytes = Vec::with_capacity(length);
+            let mut meter = Meter::default();
+            while bytes.len() < length {
+                let part = read_part(&mut awaited.receive, length - bytes.len(), &target).await?;
+                meter.add(part.len());
+                bytes.extend_from_slice(&part);
+            }
+            codec::decode::<Result<Response, RpcError>>(&bytes).map_err(|e| malformed(&target, &e))?
         };
-        let response = within(&target, deadline, reading).await?;
-        Ok(Reply { response, body: Body::new(receive) })
+        let response = progress::timeout(awaited.timeout, reading).await.map_err(|_| late(&target))??;
+        Ok(Reply { response, body: Body::new(awaited.receive) })
     }
 }
 
-async fn within<T>(
-    target: &Target,
-    deadline: Instant,
-    work: impl Future<Output = Result<T, RpcError>>,
-) -> Result<T, RpcError> {
-    match tokio::time::timeout_at(deadline.into(), work).await {
-        Ok(outcome) => outcome,
-        Err(_) => {
-            let reason = format!("{} at {} did not respond in time", target.node, target.address);
-            Err(RpcError::new(ErrorCode::Timeout, reason))
-        }
+async fn read_part(receive: &mut RecvStream, most: usize, target: &Target) -> Result<Bytes, RpcError> {
+    match receive.read_chunk(most, true).await {
+        Ok(Some(chunk)) => Ok(chunk.bytes),
+        Ok(None) => Err(broken(target, &"the response is truncated")),
+        Err(ReadError::ConnectionLost(lost)) => Err(connection_error(target, &lost)),
+        Err(other) => Err(broken(target, &other)),
     }
+}
+
+fn late(target: &Target) -> RpcError {
+    RpcError::new(
+        ErrorCode::Timeout,
+        format!("{} at {} did not respond in time", target.node, target.address),
+    )
 }
 
 /// Converts a write error. If the connection was lost, reports the peer's close reason, which is more
@@ -148,13 +232,6 @@ async fn within<T>(
 fn not_written(target: &Target, error: WriteError) -> RpcError {
     match error {
         WriteError::ConnectionLost(lost) => connection_error(target, &lost),
-        other => broken(target, &other),
-    }
-}
-
-fn not_read(target: &Target, error: ReadExactError) -> RpcError {
-    match error {
-        ReadExactError::ReadError(ReadError::ConnectionLost(lost)) => connection_error(target, &lost),
         other => broken(target, &other),
     }
 }

@@ -5,7 +5,7 @@
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use quinn::{ClientConfig, Connection, ConnectionError};
@@ -27,6 +27,8 @@ pub(crate) const CLOSED_TOO_MANY: u32 = 4;
 
 /// Time after a failed dial during which no new dial is attempted.
 const BACKOFF: Duration = Duration::from_millis(500);
+/// Minimum interval between background dials of a node.
+const SURVEY_EVERY: Duration = Duration::from_secs(5);
 
 /// A pooled connection, its peer, and the generation of the local certificate that it was made with.
 #[derive(Clone)]
@@ -44,6 +46,15 @@ struct Slot {
     answered: Option<SocketAddr>,
 }
 
+/// The outcome of the last dial. Unlike a [`Slot`], it can be read during the next dial.
+#[derive(Default)]
+struct Reached {
+    connection: Option<Connection>,
+    has_failed: bool,
+    /// When the last background dial started.
+    surveyed: Option<tokio::time::Instant>,
+}
+
 type Slots = HashMap<(NodeName, Address), Arc<tokio::sync::Mutex<Slot>>>;
 type FallbackAddresses = HashMap<(Role, NodeName), Vec<Address>>;
 type Configure = Box<dyn Fn(SocketAddr) -> ClientConfig + Send + Sync>;
@@ -56,6 +67,7 @@ pub(crate) struct Pool {
     revoked: watch::Receiver<Arc<[Revocation]>>,
     // Bounded by the number of nodes in the cluster map.
     slots: Mutex<Slots>,
+    reached: Mutex<HashMap<Target, Reached>>,
     /// Fallback addresses of nodes. Bounded by the configuration.
     elsewhere: Mutex<FallbackAddresses>,
 }
@@ -68,7 +80,48 @@ impl Pool {
         revoked: watch::Receiver<Arc<[Revocation]>>,
     ) -> Self {
         let (resolver, slots, elsewhere) = (Resolver::default(), Mutex::default(), Mutex::default());
-        Self { sockets, resolver, configure, credentials, revoked, slots, elsewhere }
+        Self {
+            sockets,
+            resolver,
+            configure,
+            credentials,
+            revoked,
+            slots,
+            reached: Mutex::default(),
+            elsewhere,
+        }
+    }
+
+    fn reached(&self) -> MutexGuard<'_, HashMap<Target, Reached>> {
+        self.reached.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the open connection to the target, without dialling.
+    pub(crate) fn connected(&self, target: &Target) -> Option<Connection> {
+        let connection = self.reached().get(target)?.connection.clone();
+        connection.filter(|connection| connection.close_reason().is_none())
+    }
+
+    /// Returns the shortest round trip to a connected target. A target on loopback needs no connection, unless its last
+    /// dial failed.
+    pub(crate) fn distance(&self, target: &Target) -> Option<Duration> {
+        if target.address.is_loopback() {
+            return self.reached().get(target).is_none_or(|last| !last.has_failed).then_some(Duration::ZERO);
+        }
+        self.connected(target).as_ref().map(crate::measure::distance)
+    }
+
+    /// Starts a dial unless one has started recently, and returns the start time.
+    pub(crate) fn dial_in_background(self: &Arc<Self>, target: &Target) -> tokio::time::Instant {
+        let mut reached = self.reached();
+        let surveyed = &mut reached.entry(target.clone()).or_default().surveyed;
+        surveyed.take_if(|at| at.elapsed() >= SURVEY_EVERY);
+        *surveyed.get_or_insert_with(|| {
+            let this = self.clone();
+            let target = target.clone();
+            tokio::spawn(async move { this.get(&target).await });
+            tokio::time::Instant::now()
+        })
     }
 
     pub(crate) fn also_at(&self, targets: &[Target]) {
@@ -130,7 +183,14 @@ impl Pool {
         }
         // Dial in a separate task, so that it continues for later callers if this one times out.
         let (this, target) = (self.clone(), target.clone());
-        let dialling = tokio::spawn(async move { this.fill(&mut slot, &target, generation).await });
+        let dialling = tokio::spawn(async move {
+            let dialled = this.fill(&mut slot, &target, generation).await;
+            let mut reached = this.reached();
+            let last = reached.entry(target).or_default();
+            last.connection = dialled.clone().ok();
+            last.has_failed = dialled.is_err();
+            dialled
+        });
         dialling.await.map_err(RpcError::internal)?
     }
 
@@ -168,7 +228,7 @@ impl Pool {
             DialError::Refused(error) => connection_error(target, &error),
             DialError::Stranger(error) => error,
             DialError::Nowhere(why) => unreachable(target, &why),
-            DialError::Late => unreachable(target, "no response within 1.5 s"),
+            DialError::Late => unreachable(target, "no response over UDP"),
         })
     }
 

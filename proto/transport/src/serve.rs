@@ -2,7 +2,7 @@
 //!
 //! There is one task per handshake, per connection and per call. `holders.rs` limits each principal's share
 //! of these tasks and of the memory for headers and responses. A handler is cancelled after
-//! [`HANDLER_TIMEOUT`], and a response is aborted if the caller reads nothing for [`READER_STALL_TIMEOUT`]. A
+//! [`HANDLER_TIMEOUT`] without progress, and a response is aborted if the caller reads nothing for `READER_STALL_TIMEOUT`. A
 //! connection's flow control windows are sized once its principal is known, and resized as other connections
 //! open and close (`tuning.rs`).
 
@@ -10,26 +10,25 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
-use quinn::{RecvStream, SendStream, VarInt};
+use quinn::{ConnectionError, RecvStream, TransportErrorCode, VarInt};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior};
 use tracing::Instrument;
 use wmall_proto::identity::Revocation;
 use wmall_proto::ids::ClusterId;
-use wmall_proto::rpc::{CallKind, Request, Response};
+use wmall_proto::rpc::{CallKind, Request};
 use wmall_proto::{ErrorCode, RpcError, codec};
 use wmall_traces::{Carried, Frame};
 
 use crate::body::Body;
 use crate::clock::now_ms;
 use crate::endpoint::{Endpoint, server_config};
-use crate::holders::{
-    Answers, Client, FREE_ANSWER, FREE_HEADER, Holder, Holders, READER_STALL_TIMEOUT, source,
-};
+use crate::holders::{Client, FREE_HEADER, Holder, Holders, source};
 use crate::identity::Peer;
 use crate::pool::{CLOSED_EXPIRED, CLOSED_OTHER_CLUSTER, CLOSED_REVOKED, CLOSED_TOO_MANY, peer_of};
+use crate::progress::{self, Meter};
+use crate::replier::{NOT_READ, Replier};
 use crate::room::{Reservation, Room};
 use crate::tuning::{FIRST_WINDOW, first_window_of, window_of};
 
@@ -45,15 +44,16 @@ const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Timeout for sending `Busy` to a call that exceeds a limit.
 const REJECT_TIMEOUT: Duration = Duration::from_secs(1);
-/// Stream error code for a response that the caller did not read, or a request that the server will not read.
-const NOT_READ: u32 = 2;
 /// Time that a peer gets to read its last responses after its certificate has expired.
 const EXPIRY_GRACE: Duration = Duration::from_secs(5);
 /// Interval at which a connection's windows are recomputed from the number of connections.
 const MEASURE_EVERY: Duration = Duration::from_secs(2);
 /// Maximum duration of one timer. Longer waits are split.
 const LONGEST_SLEEP: Duration = Duration::from_secs(86_400);
-/// Maximum duration of any call.
+/// Number of concurrent handshakes with unvalidated addresses. Further peers first get a QUIC Retry, which costs them a
+/// round trip.
+const UNVALIDATED_HANDSHAKES: u64 = 16;
+/// Maximum time that a call may make no progress.
 const HANDLER_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Handles incoming calls.
@@ -84,110 +84,19 @@ pub struct Incoming {
     pub replier: Replier,
 }
 
-/// Sends the response to one call.
-pub struct Replier {
-    send: SendStream,
-    answers: Answers,
-    started: bool,
-}
-
-impl Replier {
-    /// Sends a response without a body. Ignores a caller that has disconnected.
-    pub async fn send(mut self, answer: Result<Response, RpcError>) {
-        match &answer {
-            Err(error) if error.code == ErrorCode::Internal => {
-                tracing::error!(
-                    name: "a_call_failed_by_a_fault_of_this_node",
-                    %error,
-                    "call failed with an internal error"
-                );
-            }
-            Err(error) => tracing::debug!(name: "a_call_was_refused", %error, "call rejected"),
-            Ok(_) => {}
-        }
-        let mut frame = Bytes::from(codec::encode_frame(&answer));
-        drop(answer);
-        let mut place = None;
-        if frame.len() > FREE_ANSWER {
-            match self.answers.take(frame.len()) {
-                Ok(room) => place = Some(room),
-                // There is no memory budget for the response, so discard it and send `Busy` instead.
-                Err(busy) => frame = Bytes::from(codec::encode_frame(&Err::<Response, _>(busy))),
-            }
-        }
-        if self.write(frame).await.is_err() || self.send.finish().is_err() {
-            return;
-        }
-        // Keep the reservation until the peer acknowledges the data, which stays in memory until then.
-        if place.is_some() && tokio::time::timeout(READER_STALL_TIMEOUT, self.send.stopped()).await.is_err() {
-            let _ = self.send.reset(NOT_READ.into());
-        }
-    }
-
-    /// Returns the caller's memory budget for responses. Reserve from it before producing the bytes.
-    pub fn answers(&self) -> Answers {
-        self.answers.clone()
-    }
-
-    /// Sends the response header. Send the body with [`Replier::write`], then call [`Replier::finish`].
-    pub async fn start(&mut self, response: Response) -> Result<(), RpcError> {
-        self.started = true;
-        self.write(Bytes::from(codec::encode_frame(&Ok::<_, RpcError>(response)))).await
-    }
-
-    /// Sends part of the response body. Resets the stream if the caller reads nothing for `READER_STALL_TIMEOUT`.
-    pub async fn write(&mut self, mut part: Bytes) -> Result<(), RpcError> {
-        while !part.is_empty() {
-            let writing = self.send.write_chunks(std::slice::from_mut(&mut part));
-            match tokio::time::timeout(READER_STALL_TIMEOUT, writing).await {
-                Ok(Ok(_)) => {}
-                Ok(Err(error)) => {
-                    let reason = format!("the caller disconnected: {error}");
-                    return Err(RpcError::new(ErrorCode::Unreachable, reason));
-                }
-                Err(_) => {
-                    let _ = self.send.reset(NOT_READ.into());
-                    let reason =
-                        format!("the caller read nothing of the response for {READER_STALL_TIMEOUT:?}");
-                    return Err(RpcError::new(ErrorCode::Timeout, reason));
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// Ends the response body.
-    pub fn finish(mut self) {
-        let _ = self.send.finish();
-    }
-
-    /// Sends `error` if no header has been sent yet. Otherwise resets the stream, so that the caller knows
-    /// the response is incomplete.
-    pub async fn refuse(mut self, error: RpcError) {
-        if self.started {
-            let _ = self.send.reset(1u32.into());
-        } else {
-            self.send(Err(error)).await;
-        }
-    }
-
-    /// Finishes the response if `outcome` is `Ok`, and fails it otherwise. Returns whether `outcome` was
-    /// `Ok`.
-    pub async fn conclude(self, outcome: Result<(), RpcError>) -> bool {
-        let ok = outcome.is_ok();
-        match outcome {
-            Ok(()) => self.finish(),
-            Err(error) => self.refuse(error).await,
-        }
-        ok
-    }
-}
-
 impl Endpoint {
     /// Serves calls until the endpoint is closed.
     pub async fn serve<H: Handler>(&self, handler: Arc<H>) {
         while let Some(incoming) = self.sockets.main.accept().await {
-            let Some(incoming) = validated(incoming) else { continue };
+            // An unvalidated address may be forged, so it must not use the handshake slots of its owner.
+            let anonymous = IpAddr::from([0; 4]);
+            let handshakes = self.holders.handshakes();
+            let is_quiet = handshakes.standing(&anonymous).own < UNVALIDATED_HANDSHAKES;
+            let unvalidated = is_quiet.then(|| handshakes.try_take(anonymous, false, 1).ok()).flatten();
+            let Some(incoming) = (if unvalidated.is_some() { Some(incoming) } else { validated(incoming) })
+            else {
+                continue;
+            };
             let Some(tls) = &self.server_tls else { return };
             let config = server_config(
                 tls,
@@ -203,7 +112,10 @@ impl Endpoint {
             };
             tokio::spawn(async move {
                 let from = source(incoming.remote_address().ip());
-                let place = serving.holders.handshakes().take(from, false, 1, HANDSHAKE_QUEUE_TIMEOUT).await;
+                let place = match unvalidated {
+                    Some(place) => Ok(place),
+                    None => serving.holders.handshakes().take(from, false, 1, HANDSHAKE_QUEUE_TIMEOUT).await,
+                };
                 let Ok(shaking) = place else { return incoming.refuse() };
                 match incoming.accept_with(Arc::new(config)) {
                     Ok(connecting) => match tokio::time::timeout(HANDSHAKE_TIMEOUT, connecting).await {
@@ -211,6 +123,9 @@ impl Endpoint {
                             drop(shaking);
                             serving.connection(connection).await;
                         }
+                        // The client dialled several nodes, and has finished with a nearer one.
+                        Ok(Err(ConnectionError::ConnectionClosed(close)))
+                            if close.error_code == TransportErrorCode::APPLICATION_ERROR => {}
                         Ok(Err(error)) => tracing::info!(
                             name: "a_handshake_failed",
                             %error,
@@ -280,6 +195,7 @@ impl<H: Handler> Serving<H> {
         measure.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let ends = tokio::time::sleep(peer.remaining(now_ms()).min(LONGEST_SLEEP));
         tokio::pin!(ends);
+        let reports_progress = crate::tls::version(&connection) >= 3;
         let mut calls = JoinSet::new();
         loop {
             if peer.is_revoked(&self.revoked.borrow_and_update()) {
@@ -294,7 +210,7 @@ impl<H: Handler> Serving<H> {
             tokio::select! {
                 stream = connection.accept_bi() => {
                     let Ok((send, receive)) = stream else { break };
-                    let replier = Replier { send, answers: client.answers(), started: false };
+                    let replier = Replier::new(send, client.answers(), reports_progress);
                     match client.call() {
                         Ok(place) => {
                             let caller = Caller { peer: peer.clone(), client: client.clone(), _place: place };
@@ -359,22 +275,28 @@ async fn serve_call_in_time<H: Handler>(
     handler: Arc<H>,
 ) {
     let answering = serve_call(replier, receive, caller, handler);
-    if tokio::time::timeout(HANDLER_TIMEOUT, answering).await.is_err() {
+    if progress::timeout(HANDLER_TIMEOUT, answering).await.is_err() {
         tracing::warn!(
             name: "a_call_took_longer_than_120s_and_was_cut_off",
-            "call cancelled because it took longer than {HANDLER_TIMEOUT:?}"
+            "call cancelled because it made no progress for {HANDLER_TIMEOUT:?}"
         );
     }
 }
 
-async fn serve_call<H: Handler>(replier: Replier, mut receive: RecvStream, caller: Caller, handler: Arc<H>) {
+async fn serve_call<H: Handler>(
+    mut replier: Replier,
+    mut receive: RecvStream,
+    caller: Caller,
+    handler: Arc<H>,
+) {
     let Caller { peer, client, _place } = caller;
-    let reading = read_request(&mut receive, &client);
-    let (request, _header, trace) = match tokio::time::timeout(HEADER_TIMEOUT, reading).await {
+    let reading = replier.reporting(progress::timeout(HEADER_TIMEOUT, read_request(&mut receive, &client)));
+    let Header { request, memory: _memory, trace, may_forward } = match reading.await {
         Ok(Ok(request)) => request,
         Ok(Err(error)) => return replier.send(Err(error)).await,
         Err(_) => return,
     };
+    replier.may_forward = may_forward;
     let kind = request.kind();
     if !peer.role.may_call(kind) {
         let reason = format!("the {} role may not call {}", peer.role, kind.as_str());
@@ -391,18 +313,27 @@ async fn serve_call<H: Handler>(replier: Replier, mut receive: RecvStream, calle
     handling.instrument(span).instrument(about).await;
 }
 
-/// Reads a request header. Returns the request, the reservation for its memory, which is held until the call
-/// ends, and the caller's trace context, if any.
+/// A request with its prefixes.
+struct Header {
+    request: Request,
+    /// Held until the call ends.
+    memory: Reservation<Holder>,
+    trace: Option<Carried>,
+    may_forward: bool,
+}
+
+/// Reads a request header.
 ///
 /// The declared length alone reserves nothing: memory is reserved one step at a time, just before that step
 /// is read.
-async fn read_request(
-    receive: &mut RecvStream,
-    client: &Client,
-) -> Result<(Request, Reservation<Holder>, Option<Carried>), RpcError> {
+async fn read_request(receive: &mut RecvStream, client: &Client) -> Result<Header, RpcError> {
     let bad = |why: String| RpcError::new(ErrorCode::BadRequest, why);
     let mut prefix = [0u8; 4];
     receive.read_exact(&mut prefix).await.map_err(|e| bad(e.to_string()))?;
+    let may_forward = prefix == codec::FORWARD;
+    if may_forward {
+        receive.read_exact(&mut prefix).await.map_err(|e| bad(e.to_string()))?;
+    }
     let mut trace = None;
     if prefix == codec::TRACED {
         let mut carried = [0u8; Carried::BYTES];
@@ -413,6 +344,7 @@ async fn read_request(
     let length = codec::check_frame_length(prefix).map_err(|e| bad(e.to_string()))?;
     let place = client.header();
     let mut room = FREE_HEADER;
+    let mut meter = Meter::default();
     let mut bytes = Vec::with_capacity(length.min(room));
     while bytes.len() < length {
         if bytes.len() == room {
@@ -423,12 +355,15 @@ async fn read_request(
         }
         let chunk = receive.read_chunk(length.min(room) - bytes.len(), true).await;
         match chunk.map_err(|e| bad(e.to_string()))? {
-            Some(chunk) => bytes.extend_from_slice(&chunk.bytes),
+            Some(chunk) => {
+                meter.add(chunk.bytes.len());
+                bytes.extend_from_slice(&chunk.bytes);
+            }
             None => return Err(bad("the request is truncated".into())),
         }
     }
     let request = codec::decode(&bytes).map_err(|e| bad(e.to_string()))?;
-    Ok((request, place, trace))
+    Ok(Header { request, memory: place, trace, may_forward })
 }
 
 #[cfg(test)]

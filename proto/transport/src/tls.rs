@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use quinn::crypto::rustls::{QuicClientConfig, QuicServerConfig};
+use quinn::crypto::rustls::{HandshakeData, QuicClientConfig, QuicServerConfig};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{Resumption, WebPkiServerVerifier};
 use rustls::crypto::CryptoProvider;
@@ -12,7 +12,7 @@ use rustls::server::WebPkiClientVerifier;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{CertificateError, DigitallySignedStruct, RootCertStore, SignatureScheme};
 use wmall_proto::join::JOIN_ALPN;
-use wmall_proto::{ALPN, Role, TRACED_ALPN};
+use wmall_proto::{ALPN, Role, TRACED_ALPN, WIDE_AREA_ALPN};
 
 use crate::credentials::Credentials;
 use crate::error::TlsError;
@@ -27,7 +27,17 @@ fn roots(ca: &CertificateDer<'static>) -> Result<Arc<RootCertStore>, rustls::Err
 
 /// Returns the ALPN protocols that this release supports, newest first.
 fn protocols() -> Vec<Vec<u8>> {
-    vec![TRACED_ALPN.to_vec(), ALPN.to_vec()]
+    vec![WIDE_AREA_ALPN.to_vec(), TRACED_ALPN.to_vec(), ALPN.to_vec()]
+}
+
+/// Returns the version of the wire protocol that a connection has negotiated.
+pub(crate) fn version(connection: &quinn::Connection) -> u16 {
+    let data = connection.handshake_data().and_then(|data| data.downcast::<HandshakeData>().ok());
+    match data.and_then(|data| data.protocol).as_deref() {
+        Some(WIDE_AREA_ALPN) => 3,
+        Some(TRACED_ALPN) => 2,
+        _ => 1,
+    }
 }
 
 fn without_resumption(

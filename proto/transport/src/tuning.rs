@@ -37,10 +37,15 @@ const MAX_DATAGRAM: u16 = 65_527;
 /// Upper bound for MTU discovery. GSO sends ten datagrams per call and the kernel accepts at most 64 KiB, so
 /// a larger MTU causes `EMSGSIZE`, which quinn-udp ignores.
 const NETWORK_MTU_BOUND: u16 = 6_500;
-const INITIAL_WINDOW: u64 = 1 << 20;
+/// Initial congestion window on loopback.
+const LOOPBACK_WINDOW: u64 = 1 << 20;
 /// Time without any packet from the peer after which a connection is closed.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(4);
 const KEEP_ALIVE: Duration = Duration::from_secs(1);
+/// A keep-alive restarts its sender's idle timer, so it has the whole timeout for retransmissions.
+const REMOTE_KEEP_ALIVE: Duration = Duration::from_millis(2500);
+/// The round trip that is assumed until one is measured. A lost handshake packet is sent again after three.
+const INITIAL_ROUND_TRIP: Duration = Duration::from_millis(120);
 
 /// Returns the initial window in bytes for a principal's connection number `own`: the full window for the
 /// first, a quarter for the second, a ninth for the third, and so on. However many connections it opens
@@ -132,17 +137,17 @@ pub(crate) fn transport(peer: IpAddr, small_buffers: bool, window: u64) -> Arc<T
     Arc::new(config)
 }
 
-/// Sets the MTU and the initial congestion window for the path to `peer`. `buffer_bytes` is the smaller of
+/// Sets the MTU and the congestion control for the path to `peer`. `buffer_bytes` is the smaller of
 /// the socket's send and receive buffer sizes.
 pub fn tune_path(config: &mut TransportConfig, peer: IpAddr, buffer_bytes: usize) {
     set_path(config, peer, buffer_bytes < SMALL_BUFFER);
 }
 
 fn set_path(config: &mut TransportConfig, peer: IpAddr, small_buffers: bool) {
-    let mut cubic = CubicConfig::default();
-    cubic.initial_window(INITIAL_WINDOW);
-    config.congestion_controller_factory(Arc::new(cubic));
     if peer.to_canonical().is_loopback() {
+        let mut cubic = CubicConfig::default();
+        cubic.initial_window(LOOPBACK_WINDOW);
+        config.congestion_controller_factory(Arc::new(cubic));
         config
             .initial_mtu(if small_buffers { 8_952 } else { LOOPBACK_MTU })
             .mtu_discovery_config(None)
@@ -150,7 +155,14 @@ fn set_path(config: &mut TransportConfig, peer: IpAddr, small_buffers: bool) {
     } else {
         let mut discovery = MtuDiscoveryConfig::default();
         discovery.upper_bound(NETWORK_MTU_BOUND);
-        config.initial_mtu(1452).mtu_discovery_config(Some(discovery));
+        config
+            .initial_mtu(1200)
+            .mtu_discovery_config(Some(discovery))
+            .initial_rtt(INITIAL_ROUND_TRIP)
+            .keep_alive_interval(Some(REMOTE_KEEP_ALIVE))
+            // Streams take turns, so that each makes progress and none waits behind a large one.
+            .send_fairness(true)
+            .congestion_controller_factory(Arc::new(crate::congestion::Factory));
     }
 }
 

@@ -80,7 +80,7 @@ impl CheckpointHandler<'_> {
         if self.member.durable().set.key(seat) == Some(from) {
             self.archive.record_height(seat, persisted, &self.member.durable().set);
         }
-        if said.sequence <= self.member.stable() || !self.member.config().is_boundary(said.sequence) {
+        if said.sequence <= self.member.stable() {
             return None;
         }
         let high = (!injected!(self.member, UnboundedLog)).then(|| self.member.high_water_mark());

@@ -211,6 +211,12 @@ impl Rbft {
         (config.max_batches, config.archive_bound) = (max_batches, archive_bound);
     }
 
+    /// Takes a checkpoint at a block between two boundaries, so that an idle chain needs no empty blocks to reach the
+    /// next one. Call it before the block's [`Input::Executed`]. All replicas must choose the same blocks.
+    pub fn request_checkpoint(&mut self, sequence: Sequence) {
+        self.checkpoints.request(sequence);
+    }
+
     /// Sets the time at which a block is needed even without batches, as of the last executed block. `None`
     /// clears it.
     pub fn set_wake_at(&mut self, at: Option<Time>) {
@@ -273,7 +279,7 @@ impl Rbft {
         }
     }
 
-    /// Returns the number of sequences for which votes are held. It is bounded by the window, plus one
+    /// Returns the number of sequences for which votes are held. It is bounded by twice the window, plus one
     /// checkpoint per validator beyond the window.
     pub fn log_size(&self) -> usize {
         self.log.len() + self.checkpoints.votes().count()

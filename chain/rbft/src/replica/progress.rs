@@ -8,7 +8,7 @@ use crate::ids::{Digest, Sequence};
 use crate::io::{Output, SetChange};
 
 impl Rbft {
-    /// Handles `Input::Executed`, and votes for a checkpoint if the block is at a boundary.
+    /// Handles `Input::Executed`, and votes for a checkpoint if the block has one.
     pub(super) fn on_executed(&mut self, sequence: Sequence, state: Digest, change: Option<SetChange>) {
         if sequence != self.execution.executed().next() {
             return;
@@ -20,10 +20,11 @@ impl Rbft {
         self.recovery.on_progress();
         self.recovery.on_reached(sequence);
         self.end_epoch_for(change);
-        if self.member.config().is_boundary(sequence)
-            && let Some(certificate) = self.checkpoint_handler().reach(sequence, state)
-        {
-            self.certified(certificate);
+        if self.member.config().is_boundary(sequence) || self.checkpoints.is_requested(sequence) {
+            self.agenda.reach_checkpoint(sequence);
+            if let Some(certificate) = self.checkpoint_handler().reach(sequence, state) {
+                self.certified(certificate);
+            }
         }
         self.stabilize_reached_checkpoint();
     }
@@ -112,7 +113,7 @@ impl Rbft {
                 return;
             }
             Some(_) => {}
-            // The sequence is not a checkpoint boundary, so no correct replica signed this.
+            // The block has no checkpoint, so no correct replica signed this.
             None => return,
         }
         self.member.persist(Record::Stable(certificate.clone()));

@@ -12,9 +12,16 @@ pub(crate) struct Agenda {
     ending: Option<(Sequence, SetChange)>,
     /// Time at which a block is needed even without batches.
     wake_at: Option<Time>,
+    /// The last executed block that has a checkpoint.
+    checkpoint: Sequence,
 }
 
 impl Agenda {
+    /// Records that an executed block has a checkpoint.
+    pub(crate) fn reach_checkpoint(&mut self, sequence: Sequence) {
+        self.checkpoint = sequence;
+    }
+
     /// Returns the time at which a block is needed even without batches.
     pub(crate) fn wake_at(&self) -> Option<Time> {
         self.wake_at
@@ -50,7 +57,7 @@ impl Agenda {
     ) -> bool {
         match self.epoch_end() {
             Some(end) => executed < end,
-            None => !member.config().is_boundary(executed) && archived < executed,
+            None => self.checkpoint.max(member.stable()).max(archived) < executed,
         }
     }
 

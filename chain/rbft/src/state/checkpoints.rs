@@ -1,7 +1,7 @@
 //! Checkpoints above the stable one (PBFT section 4.3): the votes for them, the local state digests, and the
 //! highest certified checkpoint that execution has not reached.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::certificate::Certificate;
 use crate::ids::{Digest, Seat, Sequence};
@@ -12,11 +12,23 @@ use crate::vote::SignedVote;
 pub(crate) struct Checkpoints {
     votes: BTreeMap<Sequence, BTreeMap<Seat, SignedVote>>,
     states: BTreeMap<Sequence, Digest>,
+    /// Blocks between the boundaries at which the ledger takes a checkpoint.
+    requested: BTreeSet<Sequence>,
     ahead: Option<Certificate>,
     diverged: bool,
 }
 
 impl Checkpoints {
+    /// Records that the ledger takes a checkpoint at `sequence`.
+    pub(crate) fn request(&mut self, sequence: Sequence) {
+        self.requested.insert(sequence);
+    }
+
+    /// Whether the ledger has requested a checkpoint at `sequence`.
+    pub(crate) fn is_requested(&self, sequence: Sequence) -> bool {
+        self.requested.contains(&sequence)
+    }
+
     /// Adds a vote, and returns the first vote from that validator at that sequence.
     ///
     /// Keeps all votes up to `high`. Above it, keeps only each validator's latest vote, which is enough to
@@ -97,6 +109,7 @@ impl Checkpoints {
     /// Discards the votes and state digests at or below a stable checkpoint.
     pub(crate) fn forget(&mut self, stable: Sequence) {
         self.votes = self.votes.split_off(&stable.next());
+        self.requested = self.requested.split_off(&stable.next());
         self.states = self.states.split_off(&stable.next());
     }
 

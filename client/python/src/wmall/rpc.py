@@ -3,11 +3,15 @@
 import base64
 import http.client
 import json
+import os
 import re
+import selectors
 import socket
 import ssl
 import threading
-from contextlib import closing, suppress
+import time
+import weakref
+from contextlib import ExitStack, suppress
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -15,6 +19,8 @@ from .errors import WmallError
 
 QUICK_CALL_S = 5.0
 _MAX_RESPONSE = 64 << 20
+_MAX_KEPT = 4
+_MAX_IDLE_S = 10.0
 _CODES = {1: "not_found", 3: "timeout", 5: "denied", 6: "not_found"}
 
 
@@ -26,6 +32,17 @@ def to_text(data: bytes) -> str:
 def to_bytes(text: str) -> bytes:
     """The inverse of `to_text`."""
     return base64.b64decode(text, validate=True)
+
+
+def _is_open(idle: socket.socket) -> bool:
+    with selectors.DefaultSelector() as selector:
+        selector.register(idle, selectors.EVENT_READ)
+        return not selector.select(0)
+
+
+def _close_all(idle: list[tuple[http.client.HTTPConnection, int, float]]) -> None:
+    for connection, _, _ in idle:
+        connection.close()
 
 
 def _interrupt(connection: socket.socket) -> None:
@@ -51,15 +68,28 @@ class Validator:
             if not self._tls or not re.fullmatch(r"[0-9a-fA-F]{64}", token.strip()):
                 raise WmallError("bad_config", "an access token has 64 hexadecimal digits, and needs https")
             self._headers["authorization"] = f"Bearer {token.strip()}"
+        # Open connections, each with the process that opened it and the time of its last response.
+        self._idle: list[tuple[http.client.HTTPConnection, int, float]] = []
+        weakref.finalize(self, _close_all, self._idle)
+
+    def _connection(self) -> http.client.HTTPConnection:
+        """Reuses a recent connection, since a new one costs two round trips."""
+        with suppress(IndexError):
+            while True:
+                connection, process, used = self._idle.pop()
+                if process == os.getpid() and time.monotonic() - used < _MAX_IDLE_S and _is_open(connection.sock):
+                    return connection
+                connection.close()
+        if self._tls:
+            return http.client.HTTPSConnection(self._host, self._port, timeout=QUICK_CALL_S, context=self._tls)
+        return http.client.HTTPConnection(self._host, self._port, timeout=QUICK_CALL_S)
 
     def _post(self, body: str, timeout: float) -> tuple[int, bytes]:
-        connection = (
-            http.client.HTTPSConnection(self._host, self._port, timeout=QUICK_CALL_S, context=self._tls)
-            if self._tls
-            else http.client.HTTPConnection(self._host, self._port, timeout=QUICK_CALL_S)
-        )
-        with closing(connection):
-            connection.connect()
+        connection = self._connection()
+        with ExitStack() as cleanup:
+            cleanup.callback(connection.close)
+            if connection.sock is None:
+                connection.connect()
             connection.sock.settimeout(timeout)
             # A socket's timeout applies to each read, so a trickling response needs a timer too.
             timer = threading.Timer(timeout, _interrupt, [connection.sock])
@@ -67,9 +97,13 @@ class Validator:
             try:
                 connection.request("POST", self._path, body, self._headers)
                 response = connection.getresponse()
-                return response.status, response.read(_MAX_RESPONSE)
+                content = response.read(_MAX_RESPONSE)
             finally:
                 timer.cancel()
+            if response.isclosed() and connection.sock is not None and len(self._idle) < _MAX_KEPT:
+                cleanup.pop_all()
+                self._idle.append((connection, os.getpid(), time.monotonic()))
+            return response.status, content
 
     def call(self, method: str, *params: Any, timeout: float = QUICK_CALL_S) -> Any:
         """Calls `chain_METHOD`. `unreachable` means that the request may or may not have arrived."""

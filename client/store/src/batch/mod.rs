@@ -38,12 +38,12 @@ impl ClientInner {
             Box::new(move |calls| {
                 Box::pin(async move {
                     if store.accepts_batches().await {
-                        send(store, calls).await;
+                        store.queues.progress.clone().track(send(store, calls)).await;
                     }
                 })
             })
         });
-        joined.await
+        self.queues.progress.share(joined).await
     }
 
     /// Returns whether the cluster's feature level allows batches. Asks the leader if the last answer has expired.

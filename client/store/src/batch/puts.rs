@@ -7,6 +7,7 @@ use std::time::Instant;
 use futures_util::future::join_all;
 use wmall_proto::rpc::{Ack, DataRequest, PutOutcome, PutRequest, Response};
 use wmall_proto::{NodeName, RpcError};
+use wmall_transport::Endpoint;
 
 use crate::combiner::{Caller, Joined};
 use crate::map::SlotTarget;
@@ -34,20 +35,22 @@ impl ClientInner {
 
 async fn send(store: Arc<ClientInner>, calls: Vec<(SmallPut, Caller<Stored>)>) {
     let topology = store.map.topology();
-    let place = |(put, caller): (SmallPut, _)| {
-        let (_, row) = topology.row_of(put.pool, &put.chunk)?;
-        let mut slots = store.map.slots(&topology, row);
+    let mut placed = Vec::with_capacity(calls.len());
+    for (put, caller) in calls {
+        let Some((_, row)) = topology.row_of(put.pool, &put.chunk) else { continue };
+        let mut slots = store.nearest_first(store.map.slots(&topology, row)).await;
         slots.retain(|slot| !slot.silent);
-        Some(Placed { put, caller, row_version: row.version, slots })
-    };
+        placed.push(Placed { put, caller, row_version: row.version, slots });
+    }
     // A chunk that waits for every slot must not hold up those that need only a quorum.
-    let (all, quorum) = calls.into_iter().filter_map(place).partition(|chunk| chunk.put.ack == Ack::All);
-    join_all([all, quorum].into_iter().flat_map(by_primary).map(|group| send_group(&store, group))).await;
+    let (all, quorum) = placed.into_iter().partition(|chunk| chunk.put.ack == Ack::All);
+    let groups = [all, quorum].map(|chunks| by_primary(&store.endpoint, chunks));
+    join_all(groups.into_iter().flatten().map(|group| send_group(&store, group))).await;
 }
 
 /// Splits chunks into few groups, each with a node that has a slot for all its chunks. That slot is moved to the
 /// front of each chunk's list. Chunks without a responsive slot are dropped.
-fn by_primary(mut rest: Vec<Placed>) -> Vec<Vec<Placed>> {
+fn by_primary(endpoint: &Endpoint, mut rest: Vec<Placed>) -> Vec<Vec<Placed>> {
     let mut groups = Vec::new();
     loop {
         let mut counts: BTreeMap<&NodeName, usize> = BTreeMap::new();
@@ -56,9 +59,12 @@ fn by_primary(mut rest: Vec<Placed>) -> Vec<Vec<Placed>> {
             .for_each(|s| *counts.entry(&s.target.node).or_default() += 1);
         // Choose among the slots of one chunk, whose order depends on its hash. That spreads ties over the nodes.
         let candidates = rest.iter().map(|chunk| &chunk.slots).find(|slots| !slots.is_empty());
-        let best =
-            candidates.and_then(|slots| slots.iter().max_by_key(|s| (!s.slow, counts[&s.target.node])));
-        let Some(node) = best.map(|slot| slot.target.node.clone()) else { return groups };
+        let best = candidates.and_then(|slots| {
+            let remoteness = endpoint.remoteness(slots.iter().map(|slot| &slot.target));
+            std::iter::zip(slots, remoteness)
+                .max_by_key(|(s, far)| (!s.slow, far.is_zero(), counts[&s.target.node]))
+        });
+        let Some(node) = best.map(|(slot, _)| slot.target.node.clone()) else { return groups };
         rest.iter_mut().for_each(|chunk| chunk.slots.sort_by_key(|slot| slot.target.node != node));
         let is_there = |chunk: &mut Placed| chunk.slots.first().is_some_and(|slot| slot.target.node == node);
         groups.push(rest.extract_if(.., is_there).collect());

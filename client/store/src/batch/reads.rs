@@ -10,6 +10,7 @@ use wmall_proto::rpc::batch::{MAX_PIECE_BYTES, check_limit};
 use wmall_proto::rpc::{DataRequest, ReadRequest, Response};
 use wmall_proto::{ChunkId, ErrorCode, NodeName, RpcError};
 use wmall_transport::Body;
+use wmall_transport::progress;
 
 use crate::combiner::{Caller, Joined};
 use crate::grants::showing;
@@ -19,7 +20,7 @@ use crate::store::{ClientInner, unexpected};
 
 /// How long a node may send nothing before the remaining chunks are read singly, with hedging.
 const STALL_TIMEOUT: Duration = Duration::from_secs(1);
-/// Timeout for a whole batch, however steadily it arrives.
+/// How long a node may send only a trickle.
 const TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A chunk, with the slot to read it from.
@@ -42,20 +43,20 @@ impl ClientInner {
 
 async fn send(store: Arc<ClientInner>, calls: Vec<(SmallRead, Caller<Bytes>)>) {
     let topology = store.map.topology();
-    let preferred = |read: &SmallRead| {
+    let places = |read: &SmallRead| {
         let (_, row) = topology.row_of(read.pool, &read.chunk)?;
         let first = topology.pools.get(&read.pool)?.pool.scheme.first_slot(&read.chunk);
-        store.map.places(&topology, row, first).into_iter().find(|slot| !slot.silent)
+        Some(store.map.places(&topology, row, first))
     };
     let mut groups: BTreeMap<NodeName, Vec<Placed>> = BTreeMap::new();
     for (read, caller) in calls {
-        if let Some(slot) = preferred(&read) {
+        let slots = store.nearest_first(places(&read).unwrap_or_default()).await;
+        if let Some(slot) = slots.into_iter().find(|slot| !slot.silent) {
             groups.entry(slot.target.node.clone()).or_default().push(Placed { read, caller, slot });
         }
     }
     // The single reads that follow a failure decide whether the node is down, slow or corrupt.
-    join_all(groups.into_values().map(|group| tokio::time::timeout(TIMEOUT, read_group(&store, group))))
-        .await;
+    join_all(groups.into_values().map(|group| progress::timeout(TIMEOUT, read_group(&store, group)))).await;
 }
 
 /// Reads chunks from one node, and passes on those that arrive intact.
@@ -68,9 +69,10 @@ async fn read_group(store: &ClientInner, group: Vec<Placed>) -> Result<(), RpcEr
     let request = showing(passes, DataRequest::ReadBatch(group.iter().map(request).collect()));
     let mut reply = store.endpoint.ask(&group[0].slot.target, &request, STALL_TIMEOUT).await?;
     let Response::ReadBatch(lengths) = reply.response else { return Err(unexpected()) };
+    let stall = STALL_TIMEOUT + store.endpoint.allowance([&group[0].slot.target]);
     for (Placed { read, caller, .. }, length) in group.into_iter().zip(lengths) {
         let Ok(length) = length else { continue };
-        let bytes = read_piece(&mut reply.body, length as usize).await?;
+        let bytes = read_piece(&mut reply.body, length as usize, stall).await?;
         if ChunkId::of(&bytes) == read.chunk && length == read.length {
             caller.reply(bytes.into());
         }
@@ -80,11 +82,11 @@ async fn read_group(store: &ClientInner, group: Vec<Placed>) -> Result<(), RpcEr
 
 /// Reads the next `length` bytes into a buffer of their own, so that a caller who keeps one chunk does not keep
 /// the whole batch in memory.
-async fn read_piece(body: &mut Body, length: usize) -> Result<Vec<u8>, RpcError> {
+async fn read_piece(body: &mut Body, length: usize, stall: Duration) -> Result<Vec<u8>, RpcError> {
     check_limit("bytes per piece", length, MAX_PIECE_BYTES)?;
     let mut bytes = Vec::with_capacity(length);
     while bytes.len() < length {
-        let part = tokio::time::timeout(STALL_TIMEOUT, body.next_of(length - bytes.len())).await;
+        let part = tokio::time::timeout(stall, body.next_of(length - bytes.len())).await;
         let incomplete =
             || RpcError::new(ErrorCode::Unreachable, "the response to a batch stalled or is truncated");
         bytes.extend_from_slice(&part.map_err(|_| incomplete())??.ok_or_else(incomplete)?);

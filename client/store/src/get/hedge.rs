@@ -1,5 +1,5 @@
-//! Fetches a chunk from its replica set with hedged reads: the next slot is tried when a read fails or is
-//! slow.
+//! Fetches a chunk from its replica set with hedged reads: the next slot is tried when a read fails or
+//! stalls.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -11,16 +11,19 @@ use wmall_proto::grant::Pass;
 use wmall_proto::rpc::{CheckRequest, DataRequest, ReadRequest};
 use wmall_proto::{ChunkId, DiskId, ErrorCode, PoolId, RpcError};
 use wmall_transport::collect;
+use wmall_transport::progress::{self, Progress};
 
 use crate::combiner::Joined;
 use crate::grants::{Origin, showing};
+use crate::latency::MAX_HEDGE_DELAY;
 use crate::map::SlotTarget;
 use crate::queues::SmallRead;
 use crate::store::ClientInner;
 
-/// Timeout for a read from one slot.
+/// How long a read from one slot may make no progress.
 pub(super) const SLOT_TIMEOUT: Duration = Duration::from_secs(15);
-/// Total time allowed for one chunk, not counting time in which this process was suspended.
+/// How long a chunk is retried, not counting time in which this process was suspended. A round that a slow link has
+/// prolonged counts as half of it.
 const CHUNK_DEADLINE: Duration = Duration::from_secs(40);
 /// Delay between rounds over all slots.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -71,7 +74,9 @@ impl ClientInner {
         length: u32,
     ) -> Result<Vec<Bytes>, RpcError> {
         let begun = self.running.now();
+        let mut transferring = Duration::ZERO;
         loop {
+            let round = self.running.now();
             // Retrying cannot help a caller who gets no grant.
             if let Some(error) = self.pass(origin).await.err().filter(|error| !error.code.is_transient()) {
                 return Err(error);
@@ -80,7 +85,7 @@ impl ClientInner {
             let unknown = || RpcError::not_found(format!("pool number {}", pool.0));
             let (_, row) = topology.row_of(pool, &chunk).ok_or_else(unknown)?;
             let scheme = topology.pools.get(&pool).ok_or_else(unknown)?.pool.scheme;
-            let slots = self.map.places(&topology, row, scheme.first_slot(&chunk));
+            let slots = self.nearest_first(self.map.places(&topology, row, scheme.first_slot(&chunk))).await;
             let outcome = if scheme.is_striped() {
                 Box::pin(self.gather(slots, scheme, pool, (chunk, origin), length)).await
             } else {
@@ -90,7 +95,8 @@ impl ClientInner {
                 Ok(parts) => return Ok(parts),
                 Err(error) => error,
             };
-            if self.running.since(begun) + PAUSE >= CHUNK_DEADLINE {
+            transferring += self.running.since(round).saturating_sub(CHUNK_DEADLINE / 2);
+            if self.running.since(begun) + PAUSE >= CHUNK_DEADLINE + transferring {
                 let reason = format!("cannot read chunk {chunk} from its data nodes; last error: {error}");
                 return Err(RpcError::new(ErrorCode::Unavailable, reason)
                     .hint("`wmall chunk show` lists the disks that should hold its pieces"));
@@ -101,18 +107,19 @@ impl ClientInner {
     }
 
     async fn race(self: &Arc<Self>, slots: Vec<SlotTarget>, wanted: Wanted) -> Result<Vec<Bytes>, RpcError> {
-        let mut waiting = slots.into_iter();
+        let mut waiting = slots.iter();
+        let progress = Progress::default();
         let mut running = FuturesUnordered::new();
         let mut last = RpcError::new(ErrorCode::Unavailable, "the replica set has no disks");
         loop {
             if let Some(slot) = waiting.next() {
-                running.push(async move { self.read_slot(&slot, wanted).await });
+                running.push(progress.track(self.read_slot(slot, wanted)));
             } else if running.is_empty() {
                 return Err(last);
             }
-            // Start a read from the next slot once this one exceeds the 95th percentile of read latency.
-            let hedge = if waiting.len() == 0 { SLOT_TIMEOUT } else { self.map.hedge_delay(wanted.length) };
-            match tokio::time::timeout(hedge, running.next()).await {
+            let hedge =
+                if waiting.len() == 0 { SLOT_TIMEOUT } else { self.hedge_delay(&slots, wanted.length) };
+            match progress.timeout(hedge, running.next()).await {
                 Ok(Some(Ok(parts))) => return Ok(parts),
                 Ok(Some(Err(error))) => last = error,
                 Ok(None) | Err(_) => {}
@@ -120,9 +127,23 @@ impl ClientInner {
         }
     }
 
+    /// Returns how long reads may make no progress before another slot is read as well. Within a site, that is the
+    /// 95th percentile of read latency. A second read from another site costs more and helps later.
+    pub(super) fn hedge_delay(&self, slots: &[SlotTarget], bytes: u32) -> Duration {
+        match self.endpoint.allowance(slots.iter().map(|slot| &slot.target)) {
+            Duration::ZERO => self.map.hedge_delay(bytes),
+            allowance => MAX_HEDGE_DELAY + allowance,
+        }
+    }
+
     /// Reads a piece from one slot and records the latency. Verifies the piece if its digest is known.
     pub(crate) async fn read_slot(&self, slot: &SlotTarget, wanted: Wanted) -> Result<Vec<Bytes>, RpcError> {
-        self.with_pass(wanted.origin, |pass| self.read_timed(slot, wanted, pass)).await
+        let reading = Box::pin(self.with_pass(wanted.origin, |pass| self.read_timed(slot, wanted, pass)));
+        // Within a site, the wait for the window could exceed the hedge delay.
+        if self.endpoint.allowance([&slot.target]).is_zero() {
+            return reading.await;
+        }
+        self.downloads.run(&slot.target, wanted.length.into(), reading).await
     }
 
     async fn read_timed(
@@ -139,7 +160,7 @@ impl ClientInner {
             ended: None,
         };
         let begun = self.running.now();
-        let outcome = tokio::time::timeout(SLOT_TIMEOUT, self.read_whole(slot, &wanted, pass)).await;
+        let outcome = progress::timeout(SLOT_TIMEOUT, self.read_whole(slot, &wanted, pass)).await;
         // Do not blame the node if this process was suspended during the read.
         let stopped = self.running.stopped_since(begun).is_some();
         // A read that failed with an error says nothing about the disk's speed.

@@ -21,6 +21,7 @@ use wmall_proto::file::{FilePage, FileRecord};
 use wmall_proto::rpc::batch::{MAX_PIECE_BYTES, ResolvedObject};
 use wmall_proto::rpc::{Query, QueryReply};
 use wmall_proto::{BucketName, ErrorCode, FileId, ObjectName, PoolId, RpcError};
+use wmall_transport::progress;
 
 pub(crate) use hedge::Wanted;
 
@@ -60,6 +61,8 @@ pub struct Download {
     pool: PoolId,
     waiting: VecDeque<ChunkSlice>,
     running: VecDeque<(Range<usize>, Fetching)>,
+    /// Progress of the running fetches.
+    fetching: progress::Progress,
     ready: VecDeque<Bytes>,
     /// The error of a chunk that could not be read. No later bytes may be returned.
     failure: Option<RpcError>,
@@ -316,6 +319,7 @@ impl Download {
             pool,
             waiting,
             running: VecDeque::new(),
+            fetching: progress::Progress::default(),
             ready: VecDeque::new(),
             failure: None,
             length,
@@ -379,8 +383,8 @@ impl Download {
     ///
     /// # Errors
     ///
-    /// `Unavailable` if a chunk could not be read and verified within 40 seconds, `Denied` if the caller has lost its
-    /// scope.
+    /// `Unavailable` if a chunk could not be read and verified after 40 seconds of retries, `Denied` if the caller has
+    /// lost its scope.
     pub async fn next(&mut self) -> Result<Option<Bytes>, ClientError> {
         loop {
             if let Some(part) = self.ready.pop_front() {
@@ -415,7 +419,8 @@ impl Download {
         self.start_more();
         // The fetch leaves the queue only when it is complete, in case this future is dropped.
         let Some((within, task)) = self.running.front_mut() else { return false };
-        let (within, fetched) = (within.clone(), task.await.map_err(RpcError::internal).flatten());
+        let within = within.clone();
+        let fetched = self.fetching.share(task).await.map_err(RpcError::internal).flatten();
         self.running.pop_front();
         match fetched {
             Ok(parts) => {
@@ -465,8 +470,10 @@ impl Download {
                     false => Box::pin(store.fetch_chunk(pool, chunk, length)).await,
                 }
             };
-            self.running
-                .push_back((cut.within, AbortOnDropHandle::new(tokio::spawn(fetch.in_current_span()))));
+            self.running.push_back((
+                cut.within,
+                AbortOnDropHandle::new(tokio::spawn(self.fetching.track(fetch).in_current_span())),
+            ));
         }
     }
 }

@@ -5,12 +5,12 @@
 
 use bytes::Bytes;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
-use tokio::time::timeout;
 use wmall_manifest::{Manifest, Stripe};
 use wmall_proto::grant::Pass;
 use wmall_proto::rpc::Query;
 use wmall_proto::{ChunkId, DiskId, ErrorCode, RpcError, Scheme, Topology};
 use wmall_transport::Target;
+use wmall_transport::progress;
 
 use super::hedge::{SLOT_TIMEOUT, Wanted};
 use crate::error::ClientError;
@@ -89,7 +89,9 @@ impl ClientInner {
         pass: Option<Pass>,
     ) -> Option<Vec<Bytes>> {
         for place in places {
-            if let Ok(Ok(parts)) = timeout(SLOT_TIMEOUT, self.read_whole(place, &wanted, pass)).await {
+            if let Ok(Ok(parts)) =
+                progress::timeout(SLOT_TIMEOUT, self.read_whole(place, &wanted, pass)).await
+            {
                 return Some(parts);
             }
         }
@@ -137,7 +139,7 @@ fn every_place(topology: &Topology, scheme: Scheme) -> Vec<SlotTarget> {
     let place = |(slot, disk): (u8, DiskId)| {
         let node = topology.node_of(disk).filter(|_| topology.trusts(disk))?;
         let target = Target::data(&node.name, &node.address);
-        Some(SlotTarget { slot, disk, target, silent: false, slow: false, moving: true })
+        Some(SlotTarget { slot, disk, target, silent: false, slow: false, moving: true, is_filling: false })
     };
     topology
         .disks

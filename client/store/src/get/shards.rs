@@ -13,6 +13,7 @@ use wmall_manifest::Stripe;
 use wmall_proto::chunk::{PieceDigest, UNKNOWN_DIGEST};
 use wmall_proto::rpc::{Query, QueryReply};
 use wmall_proto::{ChunkId, DiskId, ErrorCode, PoolId, RpcError, Scheme};
+use wmall_transport::progress::{Progress, inherit};
 
 use super::hedge::{SLOT_TIMEOUT, Wanted};
 use crate::grants::Origin;
@@ -133,6 +134,7 @@ impl ClientInner {
             ShardRead { scheme, pool, chunk, origin, length, pieces, from, digests, doubted: false };
         let mut waiting = slots.iter();
         let mut running = JoinSet::new();
+        let progress = Progress::default();
         let mut last = RpcError::new(ErrorCode::Unavailable, "the replica set has too few disks");
         // Each slow read allows one additional read from another slot.
         let mut late = 0;
@@ -147,14 +149,15 @@ impl ClientInner {
             {
                 let (store, slot, wanted) = (self.clone(), slot.clone(), gathering.wanted(slot.slot));
                 let reading = async move { (slot.slot, slot.disk, store.read_slot(&slot, wanted).await) };
-                running.spawn(reading.in_current_span());
+                running.spawn(inherit(progress.track(reading)).in_current_span());
             }
             if running.is_empty() {
                 return Err(last);
             }
             let piece_length = scheme.piece_length(length);
-            let hedge = if waiting.len() == 0 { SLOT_TIMEOUT } else { self.map.hedge_delay(piece_length) };
-            match tokio::time::timeout(hedge, running.join_next()).await {
+            let hedge =
+                if waiting.len() == 0 { SLOT_TIMEOUT } else { self.hedge_delay(&slots, piece_length) };
+            match progress.timeout(hedge, running.join_next()).await {
                 Ok(Some(Ok((slot, disk, Ok(parts))))) => {
                     gathering.pieces[usize::from(slot)] = Some(parts);
                     gathering.from[usize::from(slot)] = Some(disk);

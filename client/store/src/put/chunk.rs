@@ -18,7 +18,8 @@ use crate::map::SlotTarget;
 use crate::queues::{PUT_TIMEOUT, SmallPut};
 use crate::store::{ClientInner, unexpected};
 
-/// Total time allowed for one chunk, not counting time in which this process was suspended.
+/// How long a chunk is retried, not counting time in which this process was suspended. An attempt that a slow link has
+/// prolonged counts as [`PUT_TIMEOUT`].
 const CHUNK_DEADLINE: Duration = Duration::from_secs(40);
 /// Delay between attempts.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -107,6 +108,7 @@ impl ChunkPut {
     ) -> Result<ChunkCommit, RpcError> {
         let running = &self.store.running;
         let begun = running.now();
+        let mut transferring = Duration::ZERO;
         let mut refusals = Refusals::default();
         loop {
             let topology = self.store.map.topology();
@@ -131,7 +133,8 @@ impl ChunkPut {
             if let Some(verdict) = refusals.verdict(lacking) {
                 return Err(verdict);
             }
-            if running.since(begun) + PAUSE >= CHUNK_DEADLINE {
+            transferring += running.since(attempt).saturating_sub(PUT_TIMEOUT);
+            if running.since(begun) + PAUSE >= CHUNK_DEADLINE + transferring {
                 let reason = match running.stopped_since(attempt) {
                     Some(time) => {
                         format!("this process was suspended for {} s during the upload", time.as_secs())
@@ -176,6 +179,7 @@ impl ChunkPut {
     ) -> Result<(), RpcError> {
         let mut slots = self.store.map.slots(topology, row);
         slots.retain(|s| !receipts.slots.contains_key(&s.slot));
+        let mut slots = self.store.nearest_first(slots).await;
         // Slots that have rejected the chunk are tried last.
         slots.sort_by_key(|s| refusals.has(s.slot));
         let Some(primary) = slots.first().cloned() else { return Ok(()) };
@@ -196,7 +200,11 @@ impl ChunkPut {
             shard: None,
         };
         let begun = self.store.running.now();
-        let sent = self.send(&primary, request, bytes).await;
+        let sent = self
+            .store
+            .uploads
+            .run(&primary.target, bytes.len() as u64, Box::pin(self.send(&primary, request, bytes)))
+            .await;
         refusals.hear(primary.slot, sent.as_ref().err());
         // Do not blame the node if this process was suspended during the call.
         let stopped = self.store.running.stopped_since(begun).is_some();

@@ -35,7 +35,7 @@ impl ChunkPut {
         let (mut receipts, mut slots) = (Receipts::default(), Vec::new());
         if let Some((_, row)) = topology.row_of(self.pool, &id) {
             receipts.row_version = row.version;
-            slots = self.store.map.slots(&topology, row);
+            slots = self.store.nearest_first(self.store.map.slots(&topology, row)).await;
             slots.retain(|slot| !slot.silent);
         }
         let (row_version, length) = (receipts.row_version, bytes.len() as u32);

@@ -49,7 +49,7 @@ impl Client {
     /// - `PreconditionFailed`, `Locked`, `QuotaExceeded`: `options.condition`, the bucket's retention or its
     ///   quota forbids the write.
     /// - `ClusterFull`, `DiskFull`: the cluster or the chunk's disks have no space.
-    /// - `TooFewReceipts`: too few disks stored a chunk within 40 seconds.
+    /// - `TooFewReceipts`: too few disks stored a chunk after 40 seconds of retries.
     /// - `UploadFenced`: the upload outlasted the upload fence (one day by default), or the metadata was
     ///   restored meanwhile. Retry the whole upload.
     ///
@@ -83,6 +83,7 @@ impl Client {
     }
 
     fn new_upload(&self) -> UploadId {
+        self.inner.prepare_command();
         UploadId::new(self.inner.map.now_ms(), wmall_base::random::bytes())
     }
 

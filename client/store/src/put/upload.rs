@@ -13,6 +13,7 @@ use wmall_proto::chunk::{ChunkCommit, MAX_CHUNKS_PER_COMMIT};
 use wmall_proto::rpc::batch::MAX_PIECE_BYTES;
 use wmall_proto::rpc::{Ack, CommitOutcome, CommitRequest, MetadataRequest, Response};
 use wmall_proto::{BucketName, ChunkId, ErrorCode, FileId, PoolId, RpcError, UploadId};
+use wmall_transport::progress::inherit;
 
 use super::chunk::{ChunkPut, Receipts};
 use super::options::{PutOptions, PutSummary};
@@ -142,7 +143,7 @@ impl Upload {
             };
             Ok(Durable { number, commit, claimed })
         };
-        self.running.spawn(putting.in_current_span());
+        self.running.spawn(inherit(putting).in_current_span());
         // Collect finished chunks, which may complete a part.
         while let Some(joined) = self.running.try_join_next() {
             self.record(joined)?;

@@ -97,7 +97,7 @@ async fn a_refusal_beats_silence_and_both_are_named() {
     let error = members.call(&STATUS).await.unwrap_err();
     assert_eq!(error.code, ErrorCode::Denied);
     let expected = format!(
-        "metadata-1 at {}: no response within 1.5 s; metadata-2: this would take the scope b:read",
+        "metadata-1 at {}: no response over UDP; metadata-2: this would take the scope b:read",
         socket.local_addr().unwrap()
     );
     assert_eq!(error.reason, expected);

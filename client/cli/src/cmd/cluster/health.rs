@@ -9,7 +9,9 @@ use wmall_proto::health::{
     Finding, Severity, access_health, gateway_health, health_with, keep_deletion_held, worst,
 };
 use wmall_proto::job::Operation;
-use wmall_proto::release::{GATEWAYS, GUARDED_RESTORES};
+use wmall_proto::network::{CHAIN_NETWORK, NetworkStatus, STORE_NETWORK};
+use wmall_proto::release::{GATEWAYS, GUARDED_RESTORES, WIDE_AREA};
+use wmall_proto::status::ClusterStatus;
 use wmall_proto::{Address, BucketName};
 
 use crate::cmd::context::Context;
@@ -37,7 +39,8 @@ pub(crate) enum HealthCommand {
 pub(crate) async fn run(context: &Context, command: Option<HealthCommand>) -> Result<(), Failure> {
     if command.is_none() && context.client_config()?.metadata.is_empty() {
         context.confirm("note: the configuration lists no metadata nodes, so only the chain is checked");
-        return report(context, &chain_health(&validator_statuses(context).await?));
+        let (answers, network) = tokio::join!(validator_statuses(context), chain_network(context));
+        return report(context, &[chain_health(&answers?), network.findings(&CHAIN_NETWORK)].concat());
     }
     let store = context.connect().await?;
     let mute = match command {
@@ -52,12 +55,22 @@ pub(crate) async fn run(context: &Context, command: Option<HealthCommand>) -> Re
         store.close().await;
         return Ok(());
     }
-    let (status, answers) = (store.status().await?, validator_statuses(context).await?);
+    let status = store.status().await?;
+    let (answers, of_chain) = tokio::join!(validator_statuses(context), chain_network(context));
+    let answers = answers?;
+    let of_store = store_network(&store, &status).await?;
     let gateways = if status.feature_level >= GATEWAYS { store.gateways().await? } else { Vec::new() };
     let is_access_held = status.feature_level >= GUARDED_RESTORES && store.is_access_held().await?;
     let mut findings = health_with(
         &status,
-        &[gateway_health(&gateways), access_health(is_access_held), chain_health(&answers)].concat(),
+        &[
+            gateway_health(&gateways),
+            access_health(is_access_held),
+            chain_health(&answers),
+            of_store.findings(&STORE_NETWORK),
+            of_chain.findings(&CHAIN_NETWORK),
+        ]
+        .concat(),
     );
     // Only validators know when deletion is safe again. If none are configured, the default advice explains
     // what to check.
@@ -91,6 +104,20 @@ pub(crate) async fn validator_statuses(
             chain.validators.into_iter().next().map(|address| (address, Err(error))).into_iter().collect()
         }
     })
+}
+
+/// Returns the links between the store's nodes, if the cluster measures them.
+pub(crate) async fn store_network(store: &Client, status: &ClusterStatus) -> Result<NetworkStatus, Failure> {
+    Ok(if status.feature_level >= WIDE_AREA { store.network().await? } else { NetworkStatus::default() })
+}
+
+/// Returns the links between the validators. [`validator_statuses`] reports a broken configuration.
+pub(crate) async fn chain_network(context: &Context) -> NetworkStatus {
+    let chain = context.client_config().ok().and_then(|config| config.chain);
+    match chain.and_then(|chain| ChainClient::new(&chain, context.chain_timeout()).ok()) {
+        Some(client) => client.links().await.status(),
+        None => NetworkStatus::default(),
+    }
 }
 
 /// Explains why allowing deletion could lose blocks of a chain that is archived in this store, if it could.

@@ -96,6 +96,10 @@ async fn check_quorum_without(context: &Context, names: &[NodeName]) -> Result<(
     let validators = Validators::ask(context, first).await?;
     names.iter().try_for_each(|name| validators.address_of(name).map(drop))?;
     let names: Vec<&str> = names.iter().map(NodeName::as_str).collect();
+    if let Some(harm) = validators.client.links().await.harm_of_stop(&names) {
+        return Err(Failure::refused(harm)
+            .hint("repair these links first; a validator that has just started needs a few seconds"));
+    }
     let hint = "wait until the other validators are active (`wmall chain status`), or stop fewer at a time";
     harm_of_stop(&validators.answers, &names).map_or(Ok(()), |harm| Err(Failure::refused(harm).hint(hint)))
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::Serialize;
+use wmall_proto::network::Link;
 
 use crate::output::bytes;
 
@@ -99,6 +100,15 @@ fn check(what: &'static str, verdict: Verdict, found: String, advice: &'static s
 
 const fn poor_if(is_poor: bool) -> Verdict {
     if is_poor { Verdict::Poor } else { Verdict::Fine }
+}
+
+/// Warns about a link that is broken, or clearly worse than the install guide requires.
+pub(super) fn evaluate_link(Link { from, to, path }: &Link) -> Check {
+    let is_poor = path.is_none_or(|path| path.round_trip_us > 350_000 || path.loss_ppm > 100_000);
+    let found = path.map_or_else(|| "no connection".into(), |path| path.to_string());
+    let advice =
+        "check that the node is running, and the route and firewalls for UDP; see docs/guides/sites.md";
+    check("link", poor_if(is_poor), format!("{from} to {to}: {found}"), advice)
 }
 
 /// Runs every check against the gathered facts.

@@ -10,14 +10,16 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use rustix::process::{Resource, getrlimit};
+use wmall_proto::network::Link;
 use wmall_runtime::clock::now_ms;
 use wmall_runtime::volume;
 use wmall_transport::Identity;
 
+use crate::cmd::cluster::health::{chain_network, store_network};
 use crate::cmd::context::Context;
 use crate::exit::Failure;
 use crate::output::table;
-use checks::{ClusterFacts, Disk, Facts, Verdict, evaluate};
+use checks::{ClusterFacts, Disk, Facts, Verdict, evaluate, evaluate_link};
 
 pub(crate) use self::checks::Check;
 
@@ -59,13 +61,31 @@ pub(crate) async fn run(context: &Context, folder: &Path, node: Option<&Path>) -
         certificate: node.and_then(certificate_of),
         cluster: probe_cluster(context).await,
     };
-    let checks = evaluate(&facts);
+    let mut checks = evaluate(&facts);
+    let is_connected = matches!(facts.cluster, Some(Ok(_)));
+    checks.extend(links(context, is_connected).await?.iter().map(evaluate_link));
     context.format.print(&checks, |checks| describe(checks))?;
     let wrong = checks.iter().filter(|check| check.verdict > Verdict::Fine).count();
     match checks.iter().map(|check| check.verdict).max() {
         Some(worst) if worst > Verdict::Fine => Err(Failure::unhealthy(worst == Verdict::Wrong, wrong)),
         _ => Ok(()),
     }
+}
+
+/// Returns the links from this machine to the metadata nodes, and those between the sites of the store and of the chain.
+async fn links(context: &Context, has_store: bool) -> Result<Vec<Link>, Failure> {
+    let mut links = Vec::new();
+    if has_store {
+        let store = context.connect().await?;
+        for (to, path) in store.paths().await {
+            links.push(Link { from: "this machine".into(), to: to.to_string(), path });
+        }
+        let network = store_network(&store, &store.status().await?).await?;
+        links.extend(network.between_sites().into_iter().cloned());
+        store.close().await;
+    }
+    links.extend(chain_network(context).await.between_sites().into_iter().cloned());
+    Ok(links)
 }
 
 fn describe(checks: &[Check]) -> String {

@@ -1,0 +1,202 @@
+//! Measures the store, the chain and Garage on simulated lines of 100 Mbit/s and 60 ms. Needs root.
+
+use std::io::{Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result};
+use tokio::runtime::Runtime;
+use wmall_client::{ChainClient, ClientConfig};
+use wmall_tests::bytes;
+use wmall_tests::s3::S3;
+use wmall_tests::sites::{OFFICE, Sites};
+use wmall_tests::wan::{Quality, SITES, Wan, at, ip};
+
+use super::garage::{self, Node};
+use crate::report::Report;
+
+const LARGE: usize = 32 << 20;
+const SMALL: usize = 4096;
+/// Each loss rate, with the target for a download's share of TCP's rate.
+const LOSSES: [(f64, f64); 3] = [(0.0, 0.85), (0.001, 0.8), (0.01, 0.7)];
+const SAMPLES: u64 = 7;
+
+fn median_seconds(samples: u64, mut work: impl FnMut(u64)) -> f64 {
+    let mut times = Vec::from_iter((0..samples).map(|sample| {
+        let started = Instant::now();
+        work(sample);
+        started.elapsed()
+    }));
+    times.sort();
+    times[times.len() / 2].as_secs_f64()
+}
+
+fn mbit(length: usize, mut transfer: impl FnMut()) -> f64 {
+    length as f64 * 8e-6 / median_seconds(crate::RUNS as u64, |_| transfer())
+}
+
+/// Returns the slope of the median time between two delays, in which processor and disk time cancel out.
+fn round_trips(wan: &Wan, mut work: impl FnMut(u64)) -> f64 {
+    let [far, near] = [120, 60].map(|round_trip_ms| {
+        wan.set(Quality { round_trip_ms, ..Quality::CITIES });
+        median_seconds(SAMPLES, |sample| work(round_trip_ms + sample))
+    });
+    (far - near) / 0.060
+}
+
+/// Returns the bytes between sites per byte of a large file, until the lines are quiet again.
+fn copies(wan: &Wan, work: impl FnOnce()) -> f64 {
+    let before = wan.sent_bytes();
+    work();
+    while kilobytes_per_second(wan, 1) > 200.0 {}
+    (wan.sent_bytes() - before) as f64 / LARGE as f64
+}
+
+fn kilobytes_per_second(wan: &Wan, seconds: u64) -> f64 {
+    let before = wan.sent_bytes();
+    std::thread::sleep(Duration::from_secs(seconds));
+    (wan.sent_bytes() - before) as f64 / 1e3 / seconds as f64
+}
+
+fn download_with_bbr(content: &[u8]) {
+    let listener = at(1, || TcpListener::bind((ip(1), 0))).unwrap();
+    rustix::net::sockopt::set_tcp_congestion(&listener, "bbr").expect("the kernel has no BBR");
+    std::thread::scope(|scope| {
+        scope.spawn(|| listener.accept().unwrap().0.write_all(content).unwrap());
+        at(OFFICE, || TcpStream::connect(listener.local_addr()?)?.read_to_end(&mut Vec::new())).unwrap();
+    });
+}
+
+/// Returns the round trips of a small PUT, and of the first GET.
+fn s3_round_trips(wan: &Wan, site: usize, s3: &S3, bucket: &str) -> [f64; 2] {
+    at(site, || {
+        [
+            round_trips(wan, |n| drop(s3.put(&format!("/{bucket}/s3-{n}"), &bytes(n, SMALL)))),
+            round_trips(wan, |n| drop(s3.call(&format!("GET /{bucket}/s3-{n}")).is(200))),
+        ]
+    })
+}
+
+pub(crate) fn run(directory: &Path, report: &mut Report) -> Result<()> {
+    let sites = Sites::up(Quality::CITIES);
+    sites.start_chain();
+    // The clients are not at the leader's site.
+    let [_, site, other] = sites.leader_and_followers();
+    latency(&sites, site, report)?;
+    let content = sites.random_file("large", LARGE);
+    let get = |site| drop(sites.run(site, "get files/large -O /dev/null"));
+    let mut traffic = |what: &str, wanted: f64, work: &dyn Fn()| {
+        report.at_most(
+            &format!("traffic of {what}"),
+            100.0 * copies(&sites.wan, work),
+            wanted,
+            "% of the file",
+        );
+    };
+    traffic("a put", 220.0, &|| drop(sites.run(site, "put large files/large")));
+    traffic("a get beside a copy", 2.0, &|| get(site));
+    traffic("a get without a copy", 115.0, &|| get(OFFICE));
+    sites.kill(&format!("data-{other}"));
+    sites.random_file("missed", LARGE);
+    sites.run(site, "put missed files/missed");
+    std::thread::sleep(Duration::from_secs(10));
+    traffic("a repair", 115.0, &|| {
+        sites.start(&format!("data-{other}"));
+        sites.wait_repaired(site);
+    });
+    for (loss, wanted) in LOSSES {
+        sites.wan.set(Quality { loss, ..Quality::CITIES });
+        let tcp = mbit(LARGE, || download_with_bbr(&content));
+        let own = mbit(LARGE, || get(OFFICE));
+        let what = format!("get of 32 MiB at {}% loss", 100.0 * loss);
+        report.share(
+            &what,
+            format!("{own:.0} Mbit/s"),
+            format!("TCP with BBR: {tcp:.0} Mbit/s"),
+            own / tcp,
+            wanted,
+        );
+    }
+    sites.wan.set(Quality::CITIES);
+    report.at_most(
+        "idle traffic of store, gateway and chain",
+        kilobytes_per_second(&sites.wan, 30),
+        10.0,
+        "kB/s",
+    );
+    drop(sites);
+    if let Err(error) = compare_with_garage(directory, &content, report) {
+        report.plain("Garage", &format!("{error:#}"), "");
+    }
+    Ok(())
+}
+
+fn latency(sites: &Sites, site: usize, report: &mut Report) -> Result<()> {
+    let wan = &sites.wan;
+    let [s3_put, s3_get] = s3_round_trips(wan, site, &sites.start_gateway(site), "files");
+    let put = round_trips(wan, |n| {
+        sites.random_file("small", SMALL);
+        sites.run(site, &format!("put small files/{n}"));
+    });
+    let get = round_trips(wan, |n| drop(sites.run(site, &format!("get files/{n} -O /dev/null"))));
+    // The payer is not at the site of its account's home validator.
+    let payer = sites.key("payer");
+    let away = (usize::from(payer.account().0[0]) + 1) % SITES.len() + 1;
+    let by_cli = round_trips(wan, |_| _ = sites.pay(away));
+    let config = ClientConfig::load(&sites.path("net/client.toml"))?.chain.context("no chain")?;
+    let chain = ChainClient::new(&config, Duration::from_secs(60))?;
+    let transfer = wmall_chain_runtime::assets::Act::Transfer {
+        asset: wmall_ledger::AssetId(0),
+        outputs: vec![(sites.key("payee").account(), 1)],
+    }
+    .body();
+    let by_sdk = at(away, || {
+        let runtime = Runtime::new().unwrap();
+        round_trips(wan, |_| {
+            assert_eq!(runtime.block_on(chain.act(&payer, transfer.clone())).unwrap().receipt.code, 0)
+        })
+    });
+    for (what, figure, wanted) in [
+        ("S3 GET", s3_get, 2.0),
+        ("S3 PUT", s3_put, 4.0),
+        ("`wmall put`", put, 7.0),
+        ("`wmall get`", get, 7.0),
+        ("transfer to final, command line", by_cli, 12.0),
+        ("transfer to final, SDK", by_sdk, 7.0),
+    ] {
+        report.at_most(what, figure, wanted, "round trips");
+    }
+    Ok(())
+}
+
+/// Garage has a storage node at each of three sites, and a gateway node at the office. It uses the host's TCP settings.
+fn compare_with_garage(directory: &Path, content: &[u8], report: &mut Report) -> Result<()> {
+    let program = super::program("garage").context("not installed; run `make peers`")?;
+    let wan = Wan::up(Quality::CITIES);
+    let nodes = SITES.map(|site| Node { site: Some(site), rpc: format!("{}:3901", ip(site)), s3: 3900 });
+    let (_processes, key) = Runtime::new()?.block_on(garage::start(&program, directory, true, &nodes))?;
+    // It prefers near nodes once it has measured them.
+    std::thread::sleep(Duration::from_secs(20));
+    let s3 = S3 { address: "127.0.0.1:3900".into(), key: Some(key), region: "garage" };
+    let tcp = at(1, || std::fs::read_to_string("/proc/sys/net/ipv4/tcp_congestion_control"))?;
+    let name = format!("Garage {} over {}", garage::release(&program)?, tcp.trim());
+    let mut add = |what: &str, figure: f64, unit: &str| {
+        report.plain(&format!("{name}: {what}"), &format!("{figure:.1} {unit}"), "")
+    };
+    add("idle traffic", kilobytes_per_second(&wan, 20), "kB/s");
+    let [put, get] = s3_round_trips(&wan, 2, &s3, "bench");
+    add("S3 GET", get, "round trips");
+    add("S3 PUT", put, "round trips");
+    let get = |site, name: &str| drop(at(site, || s3.call(&format!("GET /bench/{name}")).is(200)));
+    let put = |name: &str, content: &[u8]| drop(at(2, || s3.put(&format!("/bench/{name}"), content)));
+    add("traffic of a put", 100.0 * copies(&wan, || put("large", content)), "% of the file");
+    add("traffic of a get beside a copy", 100.0 * copies(&wan, || get(2, "large")), "% of the file");
+    add("traffic of a get without a copy", 100.0 * copies(&wan, || get(OFFICE, "large")), "% of the file");
+    for (loss, _) in LOSSES {
+        wan.set(Quality { loss, ..Quality::CITIES });
+        let seconds = median_seconds(1, |_| get(OFFICE, "large"));
+        add(&format!("get of 32 MiB at {}% loss", 100.0 * loss), LARGE as f64 * 8e-6 / seconds, "Mbit/s");
+    }
+    Ok(())
+}

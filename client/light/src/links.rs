@@ -1,0 +1,79 @@
+//! Judges the chain by the links between its validators. A validator commits a block only with a quorum's votes, which
+//! it receives directly.
+
+use std::collections::BTreeSet;
+
+use wmall_chain_base::{Hex, LinkView, StatusView};
+use wmall_proto::network::{Link, NetworkStatus};
+
+/// How long two validators may take to connect after one of them has started.
+const CONNECTS_WITHIN_MS: u64 = 10_000;
+
+/// The links that the validators of the newest epoch report.
+#[derive(Debug, Clone, Default)]
+pub struct ChainLinks(Vec<(StatusView, Vec<LinkView>)>);
+
+impl ChainLinks {
+    pub(crate) fn new(reports: impl IntoIterator<Item = (StatusView, Vec<LinkView>)>) -> Self {
+        let mut reports = Vec::from_iter(reports);
+        let epoch = reports.iter().map(|(status, _)| status.epoch).max();
+        reports.retain(|(status, _)| status.seat.is_some() && Some(status.epoch) == epoch);
+        Self(reports)
+    }
+
+    fn report_of(&self, key: Hex) -> Option<&(StatusView, Vec<LinkView>)> {
+        self.0.iter().find(|(status, _)| status.key == key)
+    }
+
+    /// Returns a validator's name, with its key if the name is unknown or ambiguous.
+    fn name(&self, key: Hex) -> String {
+        let name = self.report_of(key).map_or("validator", |(status, _)| &status.name);
+        let is_shared = self.0.iter().any(|(other, _)| other.name == name && other.key != key);
+        if is_shared || self.report_of(key).is_none() {
+            format!("{name} {:.16}", key.to_string())
+        } else {
+            name.into()
+        }
+    }
+
+    fn network(&self, keep: impl Fn(&StatusView, &LinkView) -> bool) -> NetworkStatus {
+        let all = self.0.iter().flat_map(|(status, links)| links.iter().map(move |link| (status, link)));
+        let links = all.filter(|(status, link)| keep(status, link)).map(|(status, link)| Link {
+            from: self.name(status.key),
+            to: self.name(link.key),
+            path: link.path,
+        });
+        let spare = self.0.first().map_or(0, |(status, _)| status.validators - status.quorum());
+        NetworkStatus::new(links.collect(), |site| site.len() as u64 > spare)
+    }
+
+    /// Returns the links and the critical sites. A link counts as broken if both its validators respond, and have had
+    /// time to connect.
+    pub fn status(&self) -> NetworkStatus {
+        let is_settled = |link: &LinkView| link.age_ms >= CONNECTS_WITHIN_MS;
+        self.network(|from, link| {
+            let mut reverse = self.report_of(link.key).into_iter().flat_map(|(_, links)| links);
+            link.path.is_some()
+                || is_settled(link) && reverse.any(|back| back.key == from.key && is_settled(back))
+        })
+    }
+
+    /// Explains why broken links would halt the chain if the named validators stopped, if they would.
+    pub fn harm_of_stop(&self, names: &[&str]) -> Option<String> {
+        let quorum = self.0.first()?.0.quorum() as usize;
+        let reached = self.0.iter().flat_map(|(_, links)| links).filter(|link| link.path.is_some());
+        let running =
+            Vec::from_iter(reached.map(|link| link.key).chain(self.0.iter().map(|(status, _)| status.key)));
+        let network = self.network(|_, link| running.contains(&link.key));
+        let broken = network.describe_broken()?;
+        let has_quorum_without = |names: &[&str]| {
+            let votes = |s: &StatusView| !(s.abstains() || s.is_behind() || names.contains(&s.name.as_str()));
+            let voters =
+                running.iter().filter(|key| self.report_of(**key).is_none_or(|(status, _)| votes(status)));
+            !network.core(BTreeSet::from_iter(voters.map(|key| self.name(*key))), quorum).is_empty()
+        };
+        (has_quorum_without(&[]) && !has_quorum_without(names)).then(|| {
+            format!("the remaining validators could not form a quorum of {quorum}: there is {broken}")
+        })
+    }
+}

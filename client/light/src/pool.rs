@@ -1,0 +1,53 @@
+//! Keeps connections to validators open between calls. A new one costs three round trips.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use jsonrpsee_ws_client::WsClient;
+use wmall_chain_base::StatusView;
+use wmall_proto::Address;
+
+/// Maximum number of connections that are kept for each validator.
+const MAX_KEPT: usize = 4;
+const MAX_IDLE: Duration = Duration::from_secs(120);
+
+/// A connection to a validator. It has one user at a time, and returns to its pool when it is dropped.
+pub type Connection = Arc<WsClient>;
+
+/// A connection, with the last status that arrived on it.
+#[derive(Clone)]
+pub(crate) struct Pooled {
+    pub(crate) validator: Address,
+    pub(crate) connection: Connection,
+    pub(crate) status: StatusView,
+    pub(crate) checked: Instant,
+}
+
+#[derive(Default)]
+pub(crate) struct Pool(Mutex<Vec<Pooled>>);
+
+impl Pool {
+    fn lock(&self) -> MutexGuard<'_, Vec<Pooled>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the unused connection that was checked last.
+    pub(crate) fn unused(&self, validator: &Address) -> Option<Pooled> {
+        let mut all = self.lock();
+        all.retain(|one| one.connection.is_connected() && one.checked.elapsed() < MAX_IDLE);
+        all.iter()
+            .rfind(|one| one.validator == *validator && Arc::strong_count(&one.connection) == 1)
+            .cloned()
+    }
+
+    pub(crate) fn add(&self, new: Pooled) {
+        let mut all = self.lock();
+        if all.iter().filter(|one| one.validator == new.validator).count() < MAX_KEPT {
+            all.push(new);
+        }
+    }
+
+    pub(crate) fn remove(&self, connection: &Connection) {
+        self.lock().retain(|one| !Arc::ptr_eq(&one.connection, connection));
+    }
+}

@@ -1,0 +1,47 @@
+//! Reads the measurements of the network.
+
+use wmall_proto::NodeName;
+use wmall_proto::network::{NetworkStatus, Path};
+use wmall_proto::rpc::{MetadataRequest, Response};
+
+use crate::error::ClientError;
+use crate::store::{Client, unexpected};
+
+/// Number of calls that give MTU discovery the time to finish.
+const PROBES: usize = 40;
+
+impl Client {
+    /// Returns whether this client is connected to a metadata node at another site.
+    pub fn is_wide_area(&self) -> bool {
+        !self.inner.endpoint.allowance(&self.inner.members.targets()).is_zero()
+    }
+
+    /// Returns the leader's last measurement of the links between nodes. Needs feature level 7.
+    ///
+    /// # Errors
+    ///
+    /// Only the [common errors](Client#errors).
+    pub async fn network(&self) -> Result<NetworkStatus, ClientError> {
+        match self.inner.ask(MetadataRequest::Network).await? {
+            Response::Network(network) => Ok(network),
+            _ => Err(unexpected().into()),
+        }
+    }
+
+    /// Measures the path from this client to each metadata node. It is `None` if the node does not respond.
+    pub async fn paths(&self) -> Vec<(NodeName, Option<Path>)> {
+        let members = self.inner.members.targets();
+        let measure = |member: wmall_transport::Target| async move {
+            let nodes = vec![(member.role, member.node.clone(), member.address)];
+            let mut path = None;
+            for _ in 0..PROBES {
+                let Some(Some(measured)) = self.inner.endpoint.probe(nodes.clone()).await.pop() else {
+                    break;
+                };
+                path = Some(measured);
+            }
+            (member.node, path)
+        };
+        futures_util::future::join_all(members.into_iter().map(measure)).await
+    }
+}

@@ -1,0 +1,87 @@
+//! Limits the bytes in flight to or from each data node to what that node has recently transferred in [`TARGET`].
+//!
+//! Concurrent chunks share a link equally. Without the limit, a slow link would deliver none of them for minutes, and a
+//! failure would waste all of them.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use tokio::sync::watch;
+use wmall_proto::NodeName;
+use wmall_transport::Target;
+use wmall_transport::progress::Progress;
+
+const TARGET: Duration = Duration::from_secs(2);
+const INITIAL_BYTES: u64 = 8 << 20;
+/// Smaller transfers never wait for large ones.
+const MIN_BYTES: u64 = 512 << 10;
+
+struct Window {
+    /// Admits waiting transfers in order.
+    queue: tokio::sync::Mutex<()>,
+    usage: watch::Sender<Usage>,
+    progress: Progress,
+}
+
+struct Usage {
+    in_flight: u64,
+    limit: u64,
+    /// The bytes of all transfers that have succeeded.
+    done: u64,
+}
+
+struct Reserved<'a>(&'a Window, u64);
+
+impl Drop for Reserved<'_> {
+    fn drop(&mut self) {
+        self.0.usage.send_modify(|usage| usage.in_flight -= self.1);
+    }
+}
+
+/// The windows of one direction. Bounded by the number of nodes in the cluster map.
+#[derive(Default)]
+pub(crate) struct Windows(Mutex<HashMap<NodeName, Arc<Window>>>);
+
+impl Windows {
+    fn of(&self, node: &NodeName) -> Arc<Window> {
+        let new = || {
+            let usage = watch::Sender::new(Usage { in_flight: 0, limit: INITIAL_BYTES, done: 0 });
+            Arc::new(Window { queue: Default::default(), usage, progress: Progress::default() })
+        };
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).entry(node.clone()).or_insert_with(new).clone()
+    }
+
+    /// Runs a transfer once it fits in the node's window.
+    pub(crate) async fn run<T, E>(
+        &self,
+        target: &Target,
+        bytes: u64,
+        transfer: impl Future<Output = Result<T, E>>,
+    ) -> Result<T, E> {
+        if bytes < MIN_BYTES || target.address.is_loopback() {
+            return transfer.await;
+        }
+        let window = self.of(&target.node);
+        let waiting = async {
+            let turn = window.queue.lock().await;
+            let fits = |usage: &Usage| usage.in_flight == 0 || usage.in_flight + bytes <= usage.limit;
+            let _ = window.usage.subscribe().wait_for(fits).await;
+            turn
+        };
+        // Transfers that have stalled do not use the link.
+        let turn = window.progress.timeout(TARGET, window.progress.share(waiting)).await;
+        window.usage.send_modify(|usage| usage.in_flight += bytes);
+        let _reserved = Reserved(&window, bytes);
+        drop(turn);
+        let started = Instant::now();
+        let done_before = window.usage.borrow().done;
+        let output = window.progress.track(transfer).await?;
+        window.usage.send_modify(|usage| {
+            usage.done += bytes;
+            usage.limit =
+                ((usage.done - done_before) as f64 * TARGET.div_duration_f64(started.elapsed())) as u64;
+        });
+        Ok(output)
+    }
+}

@@ -1,0 +1,198 @@
+//! Congestion control between machines: quinn's CUBIC, kept near the measured bandwidth-delay product.
+//!
+//! CUBIC takes every loss for congestion, so 1% of random loss leaves it a few percent of a long link. The floor
+//! ignores light loss. The ceiling keeps a bulk transfer from filling a deep router queue, in which heartbeats and votes
+//! would wait. ADR 66 compares this with quinn's BBR.
+
+use std::any::Any;
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use quinn::congestion::{Controller, ControllerFactory, Cubic, CubicConfig};
+use quinn_proto::RttEstimator;
+
+const INITIAL_WINDOW: u64 = 128 << 10;
+/// Added to the floor, so that small windows grow faster and connections converge on equal shares.
+const HEADROOM: u64 = 16 << 10;
+/// Number of round trips over which the delivery rate is the maximum.
+const ROUNDS: usize = 8;
+/// The floor as a multiple of the bandwidth-delay product: while the rate grows quickly, and afterwards.
+const STARTUP_GAIN: f64 = 2.5;
+const GAIN: f64 = 1.3;
+/// Startup ends after this many round trips in which the rate has not grown by `GAIN`.
+const FLAT_ROUNDS: u32 = 3;
+/// A round trip that loses more than this share of its bytes counts as congested.
+const HEAVY_LOSS: f64 = 0.1;
+/// The ceiling allows a queue of one round trip plus this.
+const QUEUE: Duration = Duration::from_millis(50);
+
+/// Estimates the path's rate from the bytes that each round trip delivers.
+#[derive(Clone, Default)]
+struct Estimate {
+    /// Recent rates in bytes per second.
+    rates: VecDeque<f64>,
+    round_trip: Duration,
+    /// The rate at the last quick growth, and the number of round trips since.
+    grown_to: f64,
+    flat_rounds: u32,
+    is_congested: bool,
+}
+
+/// The acknowledgements of one round trip.
+#[derive(Clone, Copy, Default)]
+struct Round {
+    delivered: u64,
+    lost: u64,
+    /// Whether the sender ran out of data, in which case the path may be faster than it seems.
+    was_idle: bool,
+}
+
+impl Estimate {
+    fn rate(&self) -> f64 {
+        self.rates.iter().copied().fold(0.0, f64::max)
+    }
+
+    fn add(&mut self, round: Round, took: Duration) {
+        let rate = round.delivered as f64 / took.max(Duration::from_micros(1)).as_secs_f64();
+        // A few packets say nothing about the loss rate.
+        self.is_congested = round.lost as f64 > HEAVY_LOSS * (round.delivered + round.lost + HEADROOM) as f64;
+        if self.is_congested {
+            self.rates.drain(..self.rates.len().saturating_sub(1));
+            self.flat_rounds = FLAT_ROUNDS;
+        } else if round.was_idle && rate < self.rate() {
+            return;
+        } else if rate >= GAIN * self.grown_to && self.flat_rounds < FLAT_ROUNDS {
+            self.grown_to = rate;
+            self.flat_rounds = 0;
+        } else if !round.was_idle {
+            self.flat_rounds = FLAT_ROUNDS.min(self.flat_rounds + 1);
+        }
+        self.rates.drain(..self.rates.len().saturating_sub(ROUNDS - 1));
+        self.rates.push_back(rate);
+    }
+
+    fn floor(&self) -> u64 {
+        let product = self.rate() * self.round_trip.as_secs_f64();
+        if self.is_congested {
+            ((1.0 - HEAVY_LOSS) * product) as u64
+        } else if self.flat_rounds < FLAT_ROUNDS {
+            INITIAL_WINDOW.max((STARTUP_GAIN * product) as u64)
+        } else {
+            (GAIN * product) as u64 + HEADROOM
+        }
+    }
+
+    fn ceiling(&self) -> u64 {
+        (self.rate() * (2 * self.round_trip + QUEUE).as_secs_f64()) as u64 + HEADROOM
+    }
+}
+
+#[derive(Clone)]
+struct BoundedCubic {
+    cubic: Cubic,
+    estimate: Estimate,
+    round: Round,
+    /// The round ends when a packet that was sent after this time is acknowledged.
+    round_started: Instant,
+    newest_acknowledged: Instant,
+    floor: u64,
+    ceiling: u64,
+}
+
+impl Controller for BoundedCubic {
+    fn on_ack(&mut self, now: Instant, sent: Instant, bytes: u64, app_limited: bool, rtt: &RttEstimator) {
+        // A window that the ceiling keeps from being used must not grow.
+        self.cubic.on_ack(now, sent, bytes, app_limited || self.cubic.window() > self.ceiling, rtt);
+        self.round.delivered += bytes;
+        self.round.was_idle |= app_limited;
+        self.newest_acknowledged = self.newest_acknowledged.max(sent);
+        self.estimate.round_trip = rtt.min();
+    }
+
+    fn on_end_acks(&mut self, now: Instant, _: u64, app_limited: bool, _: Option<u64>) {
+        if self.newest_acknowledged >= self.round_started {
+            let round =
+                std::mem::replace(&mut self.round, Round { was_idle: app_limited, ..Round::default() });
+            self.estimate.add(round, now.saturating_duration_since(self.round_started));
+            self.round_started = now;
+            self.floor = self.estimate.floor();
+            self.ceiling = self.estimate.ceiling();
+        }
+    }
+
+    fn on_congestion_event(&mut self, now: Instant, sent: Instant, is_persistent: bool, lost_bytes: u64) {
+        self.cubic.on_congestion_event(now, sent, is_persistent, lost_bytes);
+        self.round.lost += lost_bytes;
+        if is_persistent {
+            self.estimate = Estimate::default();
+            self.floor = 0;
+        }
+    }
+
+    fn on_mtu_update(&mut self, mtu: u16) {
+        self.cubic.on_mtu_update(mtu);
+    }
+
+    fn window(&self) -> u64 {
+        self.cubic.window().min(self.ceiling).max(self.floor)
+    }
+
+    fn clone_box(&self) -> Box<dyn Controller> {
+        Box::new(self.clone())
+    }
+
+    fn initial_window(&self) -> u64 {
+        INITIAL_WINDOW
+    }
+
+    fn into_any(self: Box<Self>) -> Box<dyn Any> {
+        self
+    }
+}
+
+pub(crate) struct Factory;
+
+impl ControllerFactory for Factory {
+    fn build(self: Arc<Self>, now: Instant, mtu: u16) -> Box<dyn Controller> {
+        let mut config = CubicConfig::default();
+        config.initial_window(INITIAL_WINDOW);
+        Box::new(BoundedCubic {
+            cubic: Cubic::new(Arc::new(config), now, mtu),
+            estimate: Estimate::default(),
+            round: Round::default(),
+            round_started: now,
+            newest_acknowledged: now,
+            floor: INITIAL_WINDOW,
+            ceiling: INITIAL_WINDOW,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        /// The link queues half of its bandwidth-delay product, and changes its rate twice.
+        #[test]
+        fn the_floor_follows_the_link_despite_light_loss(
+            products in prop::array::uniform3(1e5..2e7f64),
+            loss in 0.0..0.05f64,
+        ) {
+            let round_trip = Duration::from_millis(100);
+            let mut estimate = Estimate { round_trip, ..Estimate::default() };
+            for product in products {
+                for _ in 0..40 {
+                    let sent = estimate.floor();
+                    let delivered = (sent as f64 * (1.0 - loss)).min(1.5 * product);
+                    let round = Round { delivered: delivered as u64, lost: sent - delivered as u64, was_idle: false };
+                    estimate.add(round, round_trip.mul_f64((delivered / product).max(1.0)));
+                }
+                prop_assert!((product..1.5 * product).contains(&(estimate.floor() as f64)));
+            }
+        }
+    }
+}

@@ -1,0 +1,111 @@
+//! Measures the paths to other nodes, so that callers can prefer near nodes and allow for distant ones.
+
+use std::time::Duration;
+
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+use wmall_proto::network::{MAX_PROBED, Path};
+use wmall_proto::rpc::MetadataRequest;
+use wmall_proto::{Address, ErrorCode, NodeName, Role};
+
+use crate::endpoint::Endpoint;
+use crate::measure::{NOISE, allowance, path_of};
+use crate::target::Target;
+
+/// How long a caller waits for any of several nodes to connect.
+const SURVEY_TIMEOUT: Duration = Duration::from_millis(1500);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Maps the distances that are about as short as the shortest to zero, and unknown ones to the maximum.
+fn ranks(distances: &[Option<Duration>]) -> Vec<Duration> {
+    let nearest = distances.iter().flatten().min().copied().unwrap_or_default();
+    let rank = |distance| if distance <= nearest + nearest / 2 + NOISE { Duration::ZERO } else { distance };
+    distances.iter().map(|distance| distance.map_or(Duration::MAX, rank)).collect()
+}
+
+impl Endpoint {
+    /// Sorts items by the distance of their nodes, and those without a connection last. Equally near items keep their
+    /// order. Unconnected nodes are dialled in parallel.
+    pub async fn nearest_first<T>(&self, items: Vec<T>, target: fn(&T) -> &Target) -> Vec<T> {
+        let targets = Vec::from_iter(items.iter().map(target));
+        if targets.iter().any(|target| self.pool.distance(target).is_none()) {
+            let _ = tokio::time::timeout(SURVEY_TIMEOUT, Box::pin(self.survey(targets.clone()))).await;
+        }
+        let mut ranked = Vec::from_iter(std::iter::zip(self.remoteness(targets), items));
+        ranked.sort_by_key(|(remoteness, _)| *remoteness);
+        ranked.into_iter().map(|(_, item)| item).collect()
+    }
+
+    /// Dials the targets that are not connected, in parallel. Returns once it is clear which are nearest, or that none
+    /// responds.
+    async fn survey(&self, targets: Vec<&Target>) {
+        let distances =
+            Vec::from_iter(targets.into_iter().map(|target| (target, self.pool.distance(target))));
+        let nearest = distances.iter().filter_map(|(_, distance)| *distance).min();
+        let mut deadline = Instant::now();
+        let mut dials = JoinSet::new();
+        for (target, _) in distances.into_iter().filter(|(_, distance)| distance.is_none()) {
+            // A dial that takes as long as a round trip to a connected node cannot lead to a nearer one.
+            let started = self.pool.dial_in_background(target);
+            let decided = nearest.map(|nearest| started + nearest + NOISE);
+            if decided.is_none_or(|decided| decided > Instant::now()) {
+                deadline = deadline.max(decided.unwrap_or(deadline));
+                let pool = self.pool.clone();
+                let target = target.clone();
+                dials.spawn(async move { pool.get(&target).await.is_ok() });
+            }
+        }
+        if nearest.is_none() {
+            while let Some(Ok(false)) = dials.join_next().await {}
+            deadline = Instant::now() + NOISE;
+        }
+        if !dials.is_empty() {
+            let _ =
+                tokio::time::timeout_at(deadline, async { while dials.join_next().await.is_some() {} }).await;
+        }
+    }
+
+    /// Returns a sort key for each target: zero for the nearest ones, and the maximum for those without a connection.
+    pub fn remoteness<'a>(&self, targets: impl IntoIterator<Item = &'a Target>) -> Vec<Duration> {
+        ranks(&Vec::from_iter(targets.into_iter().map(|target| self.pool.distance(target))))
+    }
+
+    /// Returns the time to add to a timeout for the most distant target. It is zero within a site.
+    pub fn allowance<'a>(&self, targets: impl IntoIterator<Item = &'a Target>) -> Duration {
+        let remote = targets.into_iter().filter(|target| !target.address.is_loopback());
+        remote.filter_map(|target| Some(allowance(&self.pool.connected(target)?))).max().unwrap_or_default()
+    }
+
+    /// Calls up to [`MAX_PROBED`] nodes in parallel, and returns the path to each that responds.
+    pub async fn probe(&self, nodes: Vec<(Role, NodeName, Address)>) -> Vec<Option<Path>> {
+        let mut probes = JoinSet::new();
+        for (index, (role, node, address)) in nodes.into_iter().take(MAX_PROBED).enumerate() {
+            let this = self.clone();
+            probes.spawn(async move {
+                let target = Target { role, node, address };
+                let request = MetadataRequest::GetTopology { known: u64::MAX }.into();
+                let response = this.call(&target, &request, PROBE_TIMEOUT).await;
+                let is_silent = response.is_err_and(|error| error.code == ErrorCode::Timeout);
+                (index, this.pool.connected(&target).filter(|_| !is_silent).as_ref().map(path_of))
+            });
+        }
+        let mut paths = probes.join_all().await;
+        paths.sort_by_key(|(index, _)| *index);
+        paths.into_iter().map(|(_, path)| path).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn similar_distances_rank_equally_and_unknown_ones_last() {
+        let ms = Duration::from_millis;
+        assert_eq!(
+            ranks(&[Some(ms(60)), Some(ms(1)), None, Some(ms(4))]),
+            [ms(60), ms(0), Duration::MAX, ms(0)]
+        );
+        assert_eq!(ranks(&[Some(ms(60)), Some(ms(75)), Some(ms(200))]), [ms(0), ms(0), ms(200)]);
+    }
+}

@@ -1,0 +1,143 @@
+//! Timeouts that restart whenever data moves, so that a transfer of any size fits a link of any speed.
+//!
+//! The transport [reports](report) progress to every [`timeout`] and [`Progress::track`] that encloses the running
+//! future. A server passes its progress on to the caller, so a client also waits for a slow relay between two nodes.
+//! A spawned task is enclosed only if it is wrapped in [`inherit`].
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use tokio::time::Instant;
+use tokio::time::error::Elapsed;
+
+/// Bytes that count as progress. A peer cannot keep a call open with a trickle.
+const STEP: usize = 8 << 10;
+/// Interval at which progress is passed on to a remote caller, or to work that shares it.
+pub(crate) const INTERVAL: Duration = Duration::from_millis(200);
+
+struct Scope {
+    progress: Progress,
+    outer: Option<Arc<Scope>>,
+}
+
+tokio::task_local! {
+    static SCOPE: Option<Arc<Scope>>;
+}
+
+fn current() -> Option<Arc<Scope>> {
+    SCOPE.try_with(Clone::clone).ok().flatten()
+}
+
+/// Restarts the enclosing timeouts.
+pub fn report() {
+    report_at(Instant::now());
+}
+
+fn report_at(at: Instant) {
+    for scope in std::iter::successors(current().as_deref(), |scope| scope.outer.as_deref()) {
+        let mut last = scope.progress.0.lock().unwrap_or_else(PoisonError::into_inner);
+        *last = Some(at).max(*last);
+    }
+}
+
+/// Runs `work` until it finishes, or has reported no progress for `limit`.
+pub fn timeout<F: Future>(limit: Duration, work: F) -> impl Future<Output = Result<F::Output, Elapsed>> {
+    let progress = Progress::default();
+    let work = progress.track(work);
+    async move { progress.timeout(limit, work).await }
+}
+
+/// Makes `work` report to the timeouts that enclose this call, in whichever task it runs.
+pub fn inherit<F: Future>(work: F) -> impl Future<Output = F::Output> {
+    SCOPE.scope(current(), work)
+}
+
+/// The time at which any of a group of futures last made progress. Clones share it.
+#[derive(Clone, Default)]
+pub struct Progress(Arc<Mutex<Option<Instant>>>);
+
+impl Progress {
+    pub(crate) fn last(&self) -> Option<Instant> {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Adds `work` to the group.
+    pub fn track<F: Future>(&self, work: F) -> impl Future<Output = F::Output> + use<F> {
+        // Each wrapper would otherwise double the size of the future.
+        let work = Box::pin(work);
+        let progress = self.clone();
+        async move { SCOPE.scope(Some(Arc::new(Scope { progress, outer: current() })), work).await }
+    }
+
+    /// Runs `work` until it finishes, or the group has made no progress for `limit`.
+    pub async fn timeout<F: Future>(&self, limit: Duration, work: F) -> Result<F::Output, Elapsed> {
+        let mut work = std::pin::pin!(work);
+        let mut since = Instant::now();
+        loop {
+            let outcome = tokio::time::timeout(limit.saturating_sub(since.elapsed()), &mut work).await;
+            match self.last() {
+                Some(last) if outcome.is_err() && last > since => since = last,
+                _ => return outcome,
+            }
+        }
+    }
+
+    /// Runs `work`, which waits for the group, and reports the group's progress as its own.
+    pub async fn share<F: Future>(&self, work: F) -> F::Output {
+        let mut work = std::pin::pin!(work);
+        let started = Instant::now();
+        loop {
+            let outcome = tokio::time::timeout(INTERVAL, &mut work).await;
+            self.last().filter(|last| *last > started).into_iter().for_each(report_at);
+            if let Ok(output) = outcome {
+                return output;
+            }
+        }
+    }
+}
+
+/// Counts the bytes of one transfer, and reports progress for every 8 KiB.
+#[derive(Default)]
+pub struct Meter(usize);
+
+impl Meter {
+    /// Counts bytes that were transferred.
+    pub fn add(&mut self, bytes: usize) {
+        self.0 += bytes;
+        if self.0 >= STEP {
+            self.0 = 0;
+            report();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LIMIT: Duration = Duration::from_secs(2);
+
+    async fn transfer_for_three_seconds(bytes_per_step: usize) {
+        let mut meter = Meter::default();
+        for _ in 0..60 {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+            meter.add(bytes_per_step);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_slow_transfer_outlasts_all_enclosing_timeouts_and_a_trickle_does_not() {
+        let spawned = async { tokio::spawn(inherit(timeout(LIMIT, transfer_for_three_seconds(STEP)))).await };
+        assert!(matches!(timeout(LIMIT, spawned).await, Ok(Ok(Ok(())))));
+        assert!(timeout(LIMIT, transfer_for_three_seconds(100)).await.is_err());
+    }
+
+    #[tokio::test]
+    async fn a_member_that_waits_for_its_group_times_out_after_the_group_stops() {
+        let group = Progress::default();
+        let started = Instant::now();
+        tokio::spawn(group.track(transfer_for_three_seconds(STEP)));
+        assert!(timeout(LIMIT, group.track(group.share(std::future::pending::<()>()))).await.is_err());
+        assert!(started.elapsed().as_secs() >= 5);
+    }
+}

@@ -1,0 +1,264 @@
+//! A consortium on a [`Wan`], installed as the guides describe and with default settings. Sites 1 to 3 each have a
+//! metadata node, a data node and a validator. Site 4, the office, has only a validator. A node's name ends in its site.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::PathBuf;
+use std::process::{Child, Command, Output, Stdio};
+use std::sync::Mutex;
+use std::time::Duration;
+
+use serde_json::Value;
+use tempfile::TempDir;
+
+use crate::s3::S3;
+use crate::wan::{Quality, SITES, Wan, at, ip};
+use crate::{binary, http_get, wait_until};
+
+/// The site without a store.
+pub const OFFICE: usize = 4;
+/// Time limit for the cluster to reach a state.
+pub const LIMIT: Duration = Duration::from_secs(180);
+
+/// The consortium. Its processes are killed on drop.
+pub struct Sites {
+    /// The network.
+    pub wan: Wan,
+    directory: TempDir,
+    processes: Mutex<BTreeMap<String, Child>>,
+}
+
+fn in_parallel(sites: &[usize], work: impl Fn(usize) + Sync) {
+    std::thread::scope(|scope| sites.iter().for_each(|site| drop(scope.spawn(|| work(*site)))));
+}
+
+impl Sites {
+    /// Starts the store, with the bucket `files`.
+    pub fn up(quality: Quality) -> Self {
+        let this = Self {
+            wan: Wan::up(quality),
+            directory: tempfile::tempdir().unwrap(),
+            processes: Mutex::default(),
+        };
+        let nodes = [1, 2, 3]
+            .map(|n| format!("--metadata metadata-{n}={0}:7400 --data data-{n}={0}:7500@city-{n}", ip(n)));
+        this.run(OFFICE, &format!("cluster init --dir net --disk-bytes 4G {}", nodes.join(" ")));
+        in_parallel(&[1, 2, 3], |site| {
+            for role in ["metadata", "data"] {
+                this.run(
+                    site,
+                    &format!("--config net/nodes/{role}-{site}/{role}-node.toml {role}-node init"),
+                );
+            }
+        });
+        for site in 1..=3 {
+            this.start(&format!("metadata-{site}"));
+            this.start(&format!("data-{site}"));
+        }
+        wait_until("a pool is created", LIMIT, || {
+            this.attempt(1, "pool create 3x --scheme 3x --pgs 32").status.success()
+        });
+        this.run(1, "bucket create files");
+        this
+    }
+
+    /// Returns the path of a file in the directory where commands run.
+    pub fn path(&self, name: &str) -> PathBuf {
+        self.directory.path().join(name)
+    }
+
+    /// Writes a file of random bytes, and returns them.
+    pub fn random_file(&self, name: &str, length: usize) -> Vec<u8> {
+        let bytes = crate::bytes(u64::from_le_bytes(wmall_runtime::random::bytes()), length);
+        fs::write(self.path(name), &bytes).unwrap();
+        bytes
+    }
+
+    /// Builds a command of `wmall`, with the operator's configuration.
+    pub fn command(&self, arguments: &str) -> Command {
+        let mut command = Command::new(binary());
+        command.current_dir(&self.directory).env("WMALL_CONFIG", "net/client.toml").stdin(Stdio::null());
+        command.args(arguments.split_whitespace());
+        command
+    }
+
+    /// Runs a command at a site.
+    pub fn attempt(&self, site: usize, arguments: &str) -> Output {
+        at(site, || self.command(arguments).output().unwrap())
+    }
+
+    /// Runs a command that must succeed, and returns its output.
+    #[track_caller]
+    pub fn run(&self, site: usize, arguments: &str) -> String {
+        let output = self.attempt(site, arguments);
+        assert!(output.status.success(), "{arguments}: {}", String::from_utf8_lossy(&output.stderr));
+        String::from_utf8_lossy(&output.stdout).trim().into()
+    }
+
+    /// Returns a command's JSON, whatever its exit code.
+    pub fn json(&self, site: usize, arguments: &str) -> Value {
+        serde_json::from_slice(&self.attempt(site, &format!("-q -o json {arguments}")).stdout)
+            .unwrap_or_default()
+    }
+
+    /// Starts a node.
+    pub fn start(&self, node: &str) {
+        let (role, site) = node.split_once('-').unwrap();
+        let role = if role.ends_with("data") { format!("{role}-node") } else { role.into() };
+        let log =
+            fs::File::options().create(true).append(true).open(self.path(&format!("{node}.log"))).unwrap();
+        let mut command = self.command(&format!("--config net/nodes/{node}/{role}.toml {role} run"));
+        command.stdout(log.try_clone().unwrap()).stderr(log);
+        let child = at(site.parse().unwrap(), || command.spawn()).unwrap();
+        self.processes.lock().unwrap().insert(node.into(), child);
+    }
+
+    /// Kills a node.
+    pub fn kill(&self, node: &str) {
+        let mut child = self.processes.lock().unwrap().remove(node).unwrap();
+        child.kill().unwrap();
+        child.wait().unwrap();
+    }
+
+    /// Returns the sites of the metadata leader and of its two followers.
+    pub fn leader_and_followers(&self) -> [usize; 3] {
+        let members = self.json(OFFICE, "status")["members"].clone();
+        let leader = members.as_array().unwrap().iter().position(|member| member["leader"] == true).unwrap();
+        [0, 1, 2].map(|step| (leader + step) % 3 + 1)
+    }
+
+    /// Waits until every chunk has all its pieces.
+    pub fn wait_repaired(&self, site: usize) {
+        wait_until("all chunks are stable", LIMIT, || {
+            let status = self.json(site, "status");
+            status["tickets"] == 0
+                && crate::status::chunks(&status, &["warning", "danger", "unavailable"]) == 0
+        });
+    }
+
+    /// Creates a token, and runs the command that joins with it.
+    pub fn join(&self, site: usize, token_options: &str, init: &str) {
+        let token = self.run(site, &format!("-q node token create {token_options}"));
+        let output = at(site, || {
+            self.command(init).env("WMALL_TOKEN", token.lines().last().unwrap()).output().unwrap()
+        });
+        assert!(output.status.success(), "{init}: {output:?}");
+    }
+
+    /// Starts a gateway, and returns a caller that may write to `files` from that site.
+    pub fn start_gateway(&self, site: usize) -> S3 {
+        let init = format!(
+            "gateway init --dir net/nodes/gateway-{site} --listen 127.0.0.1:9000 --ops 127.0.0.1:9001"
+        );
+        self.join(site, &format!("--role gateway --name gateway-{site}"), &init);
+        self.start(&format!("gateway-{site}"));
+        self.run(site, "user set app files:write");
+        let key = self.json(site, "key create --user app");
+        at(site, || wait_until("the gateway listens", LIMIT, || http_get("127.0.0.1:9000", "/").is_ok()));
+        let key = ["id", "secret"].map(|field| key[field].as_str().unwrap().to_string());
+        S3 { address: "127.0.0.1:9000".into(), key: Some(key.into()), region: "us-east-1" }
+    }
+
+    fn append(&self, name: &str, text: &str) {
+        fs::write(self.path(name), fs::read_to_string(self.path(name)).unwrap_or_default() + text).unwrap();
+    }
+
+    fn init_validator(&self, site: usize) {
+        let home = format!("net/nodes/validator-{site}");
+        fs::create_dir(self.path(&home)).unwrap();
+        let tls = rcgen::generate_simple_self_signed([ip(site)]).unwrap();
+        self.append("validators.pem", &tls.cert.pem());
+        self.append(&format!("{home}/rpc.pem"), &tls.cert.pem());
+        self.append(&format!("{home}/rpc.key"), &tls.signing_key.serialize_pem());
+        let config = format!(
+            "name = 'validator-{site}'\nlisten = '0.0.0.0:7600'\ngenesis = '../../../genesis'\n\
+             archive = 'store/client.toml'\nfollowers.allow = []\nrpc.listen = '0.0.0.0:8600'\n\
+             rpc.access = {{ certificate = 'rpc.pem', key = 'rpc.key', tokens = '../../../tokens' }}\n"
+        );
+        self.append(&format!("{home}/validator.toml"), &config);
+        self.run(site, &format!("--config {home}/validator.toml validator init"));
+    }
+
+    /// Starts a chain that is archived in the store, with TLS and a token. `payer.key` holds its only asset.
+    pub fn start_chain(&self) {
+        self.append("token", &self.run(OFFICE, "chain token tokens shop"));
+        let payer = self.json(OFFICE, "chain key new payer.key");
+        self.run(OFFICE, "chain key new payee.key");
+        let council = wmall_chain_api::Hex(self.key("payer").public());
+        self.run(OFFICE, &format!("chain genesis new --dir genesis --archive --council {council}"));
+        let asset = format!(
+            "assets = [{{ name = 'points', decimals = 2, issuer = {0}, balances = [{{ account = {0}, units = 1000000 }}] }}]",
+            payer["account"]
+        );
+        let file = self.path("genesis/chain.toml");
+        fs::write(&file, fs::read_to_string(&file).unwrap().replace("assets = []", &asset)).unwrap();
+        for site in SITES {
+            self.init_validator(site);
+            let key = format!("net/nodes/validator-{site}/validator.key");
+            self.run(
+                site,
+                &format!("chain genesis add --dir genesis --key {key} --address {}:7600", ip(site)),
+            );
+        }
+        let id = wmall_chain_api::GenesisFiles::new(&self.path("genesis")).load().unwrap().id();
+        let bucket = wmall_archive::long_bucket(&id).unwrap();
+        self.run(1, &format!("bucket create {bucket} --retain forever"));
+        self.run(1, &format!("bucket create {bucket}-short"));
+        in_parallel(&SITES, |site| {
+            let token = format!(
+                "--role validator --name validator-{site} --scope {bucket}:write --scope {bucket}-short:write"
+            );
+            self.join(site, &token, &format!("user init --dir net/nodes/validator-{site}/store"));
+            self.start(&format!("validator-{site}"));
+        });
+        let validators = SITES.map(|site| format!("{}:8600", ip(site)));
+        let access = "access = { authorities = '../validators.pem', token = '../token' }";
+        self.append(
+            "net/client.toml",
+            &format!("\n[chain]\ngenesis = '../genesis'\nvalidators = {validators:?}\n{access}\n"),
+        );
+        self.wait_validators("all validators vote", |status| {
+            status["connected"] == 4 && status["state"] == "active"
+        });
+    }
+
+    /// Waits until the status of each validator has met a condition.
+    pub fn wait_validators(&self, what: &str, holds: impl Fn(&Value) -> bool) {
+        let mut left = Vec::from_iter(0..SITES.len());
+        wait_until(what, LIMIT, || {
+            let status = self.json(OFFICE, "chain status");
+            left.retain(|&index| {
+                status["validators"][index]["height"].is_null() || !holds(&status["validators"][index])
+            });
+            left.is_empty()
+        });
+    }
+
+    /// Loads the key of `payer` or `payee`.
+    pub fn key(&self, name: &str) -> wmall_chain_api::KeyFile {
+        wmall_chain_api::KeyFile::load(&self.path(&format!("{name}.key"))).unwrap()
+    }
+
+    /// Makes a transfer, and returns the height at which it is final.
+    pub fn pay(&self, site: usize) -> u64 {
+        let payee = self.key("payee").account().address();
+        let sent = self.run(site, &format!("-o json chain transfer --key payer.key {payee} 1"));
+        serde_json::from_str::<Value>(&sent).unwrap()["height"].as_u64().unwrap()
+    }
+}
+
+impl Drop for Sites {
+    fn drop(&mut self) {
+        for (node, mut child) in
+            std::mem::take(self.processes.get_mut().unwrap_or_else(|error| error.into_inner()))
+        {
+            let _ = child.kill();
+            let _ = child.wait();
+            if std::thread::panicking() {
+                let log = fs::read_to_string(self.path(&format!("{node}.log"))).unwrap_or_default();
+                let lines = Vec::from_iter(log.lines());
+                eprintln!("--- {node}\n{}", lines[lines.len().saturating_sub(15)..].join("\n"));
+            }
+        }
+    }
+}

@@ -1,0 +1,178 @@
+//! Simulates a wide-area network. Each site is a network namespace with a TUN device, and this process carries the
+//! packets between them, so the kernel needs no netem. Requires root and `ip` (iproute2).
+
+use std::fs::File;
+use std::os::fd::AsFd;
+use std::sync::mpsc::{Receiver, Sender, channel};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
+use tun_tap::{Iface, Mode};
+
+use crate::bridge::{must, run};
+
+/// The numbers of the sites.
+pub const SITES: [usize; 4] = [1, 2, 3, 4];
+/// A site's line queues packets for this long, and drops the rest.
+const QUEUE: Duration = Duration::from_millis(100);
+
+/// The quality of the network.
+#[derive(Debug, Clone, Copy)]
+pub struct Quality {
+    /// The rate of each site's line, in each direction.
+    pub mbit: f64,
+    /// The round trip between any two sites.
+    pub round_trip_ms: u64,
+    /// The share of packets that are lost at random, in each direction.
+    pub loss: f64,
+    /// Larger packets are dropped silently.
+    pub mtu: usize,
+}
+
+impl Quality {
+    /// No noticeable limits.
+    pub const IDEAL: Self = Self { mbit: 1e5, round_trip_ms: 0, loss: 0.0, mtu: 1500 };
+    /// A good connection between cities.
+    pub const CITIES: Self = Self { mbit: 100.0, round_trip_ms: 60, ..Self::IDEAL };
+    /// The worst network that is supported, through a WireGuard tunnel.
+    pub const WORST: Self = Self { mbit: 5.0, round_trip_ms: 300, loss: 0.02, mtu: 1420 };
+}
+
+struct Lines {
+    quality: Quality,
+    cut: Vec<[usize; 2]>,
+    /// When each site's outgoing and incoming line becomes free.
+    free_at: [[Instant; 2]; SITES.len()],
+    sent_bytes: u64,
+}
+
+impl Lines {
+    /// Returns when a packet arrives, or `None` if it is dropped.
+    fn carry(&mut self, from: usize, to: usize, bytes: usize) -> Option<Instant> {
+        let Quality { mbit, round_trip_ms, loss, mtu } = self.quality;
+        let now = Instant::now();
+        let mut passed = now;
+        self.sent_bytes += bytes as u64;
+        let is_lost =
+            loss > 0.0 && f64::from(u16::from_le_bytes(wmall_runtime::random::bytes())) < loss * 65_536.0;
+        if is_lost || bytes > mtu || self.cut.iter().any(|ends| ends.contains(&from) && ends.contains(&to)) {
+            return None;
+        }
+        for (direction, site) in [from, to].into_iter().enumerate() {
+            let free_at = Some(&mut self.free_at[site - 1][direction]).filter(|at| **at <= now + QUEUE)?;
+            *free_at = now.max(*free_at) + Duration::from_secs_f64(bytes as f64 * 8e-6 / mbit);
+            passed = passed.max(*free_at);
+        }
+        Some(passed + Duration::from_millis(round_trip_ms) / 2)
+    }
+}
+
+/// The network, which is removed on drop. A process can have one at a time.
+pub struct Wan(Arc<Mutex<Lines>>);
+
+/// Returns the IP address of a site.
+pub fn ip(site: usize) -> String {
+    format!("10.88.0.{site}")
+}
+
+fn namespace(site: usize) -> String {
+    format!("wmwan{}-{site}", std::process::id())
+}
+
+/// Moves this thread to a site. The sockets, threads and processes that it creates from now on are there too.
+pub fn enter(site: usize) {
+    let namespace = File::open(format!("/run/netns/{}", namespace(site))).unwrap();
+    move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network)).unwrap();
+}
+
+/// Runs `work` at a site.
+pub fn at<T: Send>(site: usize, work: impl FnOnce() -> T + Send) -> T {
+    let there = || {
+        enter(site);
+        work()
+    };
+    std::thread::scope(|scope| scope.spawn(there).join())
+        .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+}
+
+type Packet = (Instant, Vec<u8>);
+
+/// Runs until the device is deleted.
+fn receive(from: usize, device: &Iface, lines: &Mutex<Lines>, routes: &[Sender<Packet>]) {
+    let mut packet = [0; 2048];
+    while let Ok(length) = device.recv(&mut packet) {
+        // The last byte of an IPv4 header's destination.
+        let to = usize::from(packet[19]);
+        if packet[0] >> 4 == 4
+            && SITES.contains(&to)
+            && let Some(due) = lines.lock().unwrap().carry(from, to, length)
+        {
+            let _ = routes[to - 1].send((due, packet[..length].to_vec()));
+        }
+    }
+}
+
+fn deliver(packets: Receiver<Packet>, device: &Iface) {
+    for (due, packet) in packets {
+        // One wake-up for several packets leaves more processor time to the nodes.
+        if let Some(early) = due.checked_duration_since(Instant::now()) {
+            std::thread::sleep(early.max(Duration::from_micros(500)));
+        }
+        let _ = device.send(&packet);
+    }
+}
+
+impl Wan {
+    /// Creates the sites.
+    pub fn up(quality: Quality) -> Self {
+        let free_at = [[Instant::now(); 2]; SITES.len()];
+        let wan = Self(Arc::new(Mutex::new(Lines { quality, cut: Vec::new(), free_at, sent_bytes: 0 })));
+        let devices = SITES.map(|site| {
+            must(&format!("ip netns add {}", namespace(site)));
+            at(site, || {
+                let device = Iface::without_packet_info("wan", Mode::Tun).unwrap();
+                must(&format!("ip addr add {}/24 dev wan", ip(site)));
+                must("ip link set wan txqueuelen 20000 up");
+                must("ip link set lo up");
+                // A tunnel's router limits the segments of TCP, but cannot do that for QUIC.
+                must(&format!("ip route replace {}/24 dev wan advmss {}", ip(0), quality.mtu - 40));
+                Arc::new(device)
+            })
+        });
+        for (from, device) in SITES.into_iter().zip(devices.clone()) {
+            let routes = devices.clone().map(|to| {
+                let (route, packets) = channel();
+                std::thread::spawn(move || deliver(packets, &to));
+                route
+            });
+            let lines = wan.0.clone();
+            std::thread::spawn(move || receive(from, &device, &lines, &routes));
+        }
+        wan
+    }
+
+    /// Changes the network. Open connections remember their shortest round trip, so choose that before nodes start.
+    pub fn set(&self, quality: Quality) {
+        self.0.lock().unwrap().quality = quality;
+    }
+
+    /// Drops all packets between these pairs of sites, and restores the other links.
+    pub fn cut(&self, pairs: &[[usize; 2]]) {
+        self.0.lock().unwrap().cut = pairs.to_vec();
+    }
+
+    /// Returns the bytes of all IP packets that sites have sent to each other, including dropped ones.
+    pub fn sent_bytes(&self) -> u64 {
+        self.0.lock().unwrap().sent_bytes
+    }
+}
+
+impl Drop for Wan {
+    fn drop(&mut self) {
+        for namespace in SITES.map(namespace) {
+            let _ = run(&format!("ip -n {namespace} link del wan"));
+            let _ = run(&format!("ip netns del {namespace}"));
+        }
+    }
+}

@@ -1,0 +1,173 @@
+//! Tests the store, a gateway and the chain between cities: on slow and lossy lines, and with broken links.
+
+use std::io::Write;
+use std::process::Stdio;
+
+use wmall_tests::sites::{LIMIT, OFFICE, Sites};
+use wmall_tests::wan::{Quality, at};
+use wmall_tests::{bytes, skip, wait_until};
+
+const MIB: usize = 1 << 20;
+
+fn up(quality: Quality) -> Option<Sites> {
+    let can_run = rustix::process::geteuid().is_root() && std::path::Path::new("/dev/net/tun").exists();
+    skip::unless(can_run, "a simulated wide-area network needs root and /dev/net/tun")
+        .then(|| Sites::up(quality))
+}
+
+#[track_caller]
+fn assert_reads(sites: &Sites, site: usize, name: &str, content: &[u8]) {
+    let output = sites.attempt(site, &format!("-q get files/{name} -O -"));
+    assert!(output.stdout == content, "{}", String::from_utf8_lossy(&output.stderr));
+}
+
+#[track_caller]
+fn assert_writes_and_reads(sites: &Sites, site: usize) {
+    let content = sites.random_file("small", 4096);
+    sites.run(site, "put small files/small");
+    assert_reads(sites, site, "small", &content);
+}
+
+/// Returns the traffic between the sites during `work`, as a multiple of `length`.
+fn copies(sites: &Sites, length: usize, work: impl FnOnce()) -> f64 {
+    let before = sites.wan.sent_bytes();
+    work();
+    (sites.wan.sent_bytes() - before) as f64 / length as f64
+}
+
+fn wait_healthy(sites: &Sites, site: usize) {
+    wait_until("the cluster is healthy", LIMIT, || {
+        let findings = sites.json(site, "health");
+        println!("{findings}");
+        findings == serde_json::json!([])
+    });
+}
+
+fn wait_finding(sites: &Sites, site: usize, code: &str, text: &str) {
+    wait_until(code, LIMIT, || {
+        let findings = sites.json(site, "health");
+        findings
+            .as_array()
+            .into_iter()
+            .flatten()
+            .any(|one| one["code"] == code && one["what"].as_str().unwrap().contains(text))
+    });
+}
+
+#[test]
+#[ignore = "test-all: needs root"]
+fn store_gateway_and_chain_work_on_the_worst_supported_network() {
+    let Some(sites) = up(Quality::WORST) else { return };
+    let [_, follower, _] = sites.leader_and_followers();
+    let s3 = sites.start_gateway(follower);
+    sites.start_chain();
+    // Relaying this chunk takes longer than the timeouts of a put and of a relay. The chain shares the line.
+    let content = bytes(1, 4 * MIB);
+    std::thread::scope(|scope| {
+        scope.spawn(|| at(follower, || drop(s3.put("/files/large", &content))));
+        sites.pay(follower);
+    });
+    sites.wait_repaired(follower);
+    assert!(copies(&sites, content.len(), || assert_reads(&sites, follower, "large", &content)) < 0.25);
+    assert!(copies(&sites, content.len(), || assert_reads(&sites, OFFICE, "large", &content)) < 1.9);
+    assert!(at(follower, || s3.call("GET /files/large").is(200)).body == content);
+    let height = sites.pay(OFFICE);
+    assert!(height < 10, "two payments took {height} blocks");
+    sites.wait_validators("the payments are archived", |status| {
+        status["persisted_height"].as_u64() >= Some(height)
+    });
+}
+
+#[test]
+#[ignore = "test-all: needs root"]
+fn a_site_works_without_its_link_to_the_leader_and_health_names_the_link() {
+    let Some(sites) = up(Quality::CITIES) else { return };
+    sites.start_chain();
+    let [leader, cut, third] = sites.leader_and_followers();
+    sites.join(cut, "--role client --name reader --scope files:read", "user init --dir reader");
+    sites.wan.cut(&[[leader, cut]]);
+    let pair = |role: &str| format!("{role}-{} and {role}-{}", leader.min(cut), leader.max(cut));
+    wait_finding(&sites, third, "LINK_BROKEN", &pair("metadata"));
+    wait_finding(&sites, third, "VALIDATOR_LINK_BROKEN", &pair("validator"));
+    assert_writes_and_reads(&sites, cut);
+    sites.pay(third);
+    for (node, code) in
+        [(format!("validator-{third}"), 5), (format!("metadata-{third}"), 5), (format!("validator-{cut}"), 0)]
+    {
+        let output = sites.attempt(third, &format!("node ok-to-stop {node}"));
+        assert_eq!(output.status.code(), Some(code), "{node}: {output:?}");
+    }
+    let doctor = sites.json(third, "doctor").to_string();
+    assert!(doctor.contains("no connection") && doctor.contains("round trip 6"), "{doctor}");
+
+    // A forwarded call has the caller's rights, and not the follower's.
+    let reader =
+        |command: &str| sites.attempt(cut, &format!("--config reader/client.toml --timeout 5s {command}"));
+    assert!(reader("get files/small -O -").status.success());
+    assert!(String::from_utf8_lossy(&reader("rm files/small").stderr).contains("files:write"));
+    sites.run(third, "node revoke reader");
+    assert!(!reader("get files/small -O -").status.success());
+    sites.wan.cut(&[]);
+    wait_healthy(&sites, cut);
+}
+
+#[test]
+#[ignore = "soak: needs root"]
+fn a_large_commit_and_a_lost_site_do_not_stop_the_worst_supported_network() {
+    let Some(sites) = up(Quality { mbit: 1000.0, loss: 0.0, ..Quality::WORST }) else { return };
+    let roles @ [leader, follower, _] = sites.leader_and_followers();
+    // To save time, the lines are fast until the chunks are sent.
+    let mut command = sites.command("-q put - files/many --chunk-size 64K");
+    let mut put = at(leader, || command.stdin(Stdio::piped()).spawn()).unwrap();
+    put.stdin.as_mut().unwrap().write_all(&bytes(2, 4000 << 16)).unwrap();
+    sites.wan.set(Quality::WORST);
+    assert!(put.wait().unwrap().success());
+    assert_eq!(sites.leader_and_followers(), roles);
+
+    sites.start_chain();
+    let lost = ["metadata", "data", "validator"].map(|role| format!("{role}-{leader}"));
+    lost.iter().for_each(|node| sites.kill(node));
+    wait_until("another member leads", LIMIT, || sites.attempt(follower, "bucket ls").status.success());
+    let content = sites.random_file("large", 12 * MIB);
+    sites.run(OFFICE, "put large files/large");
+    sites.pay(follower);
+    std::fs::remove_dir_all(sites.path(&format!("net/nodes/validator-{leader}/data"))).unwrap();
+    lost.iter().for_each(|node| sites.start(node));
+    let height = sites.pay(follower);
+    sites.wait_repaired(follower);
+    sites.wait_validators("the wiped validator catches up", |status| {
+        status["final_height"].as_u64() >= Some(height)
+    });
+    assert!(copies(&sites, content.len(), || assert_reads(&sites, leader, "large", &content)) < 0.25);
+}
+
+#[test]
+#[ignore = "soak: needs root"]
+fn reads_are_current_after_each_partition() {
+    let Some(sites) = up(Quality { loss: 0.01, ..Quality::CITIES }) else { return };
+    let rounds = std::env::var("WMALL_ROUNDS").map_or(3, |rounds| rounds.parse::<usize>().unwrap().min(20));
+    for round in 0..rounds {
+        let [leader, first, second] = sites.leader_and_followers();
+        let cuts = [[leader, first], [leader, second]];
+        sites.wan.cut(&cuts[..2 - round % 2]);
+        let content = sites.random_file("value", 100);
+        wait_until("the majority writes", LIMIT, || {
+            sites.attempt(second, "put value files/value").status.success()
+        });
+        // A deposed leader still believes that it leads.
+        let read = sites.attempt(leader, "-q --timeout 3s get files/value -O -");
+        assert!(!read.status.success() || read.stdout == content, "round {round} read an old value");
+        assert_reads(&sites, first, "value", &content);
+        assert_reads(&sites, OFFICE, "value", &content);
+        sites.wan.cut(&[]);
+        wait_healthy(&sites, leader);
+    }
+}
+
+#[test]
+#[ignore = "soak: needs root"]
+fn health_warns_about_a_site_that_the_store_cannot_lose() {
+    let Some(sites) = up(Quality::CITIES) else { return };
+    sites.run(1, "pool create single --scheme 1x");
+    wait_finding(&sites, OFFICE, "SITE_CRITICAL", "data-2, metadata-2");
+}
