@@ -274,6 +274,13 @@ impl Chain {
         }
     }
 
+    /// Adds at least one block for each nonce.
+    pub(crate) async fn grow(&self, nonces: std::ops::Range<u64>) {
+        for nonce in nonces {
+            self.put(0, nonce..nonce + 1).await;
+        }
+    }
+
     /// Opens the data directory of a stopped validator.
     pub(crate) fn parts_of(&self, i: usize) -> Arc<Parts> {
         let key = KeyFile::load(&self.configs[i].raw.key).unwrap();

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
+use futures_util::stream::{FuturesUnordered, StreamExt};
 use wmall_proto::grant::GrantKey;
 use wmall_proto::rpc::{MetadataRequest, Response};
 use wmall_proto::{ErrorCode, RpcError};
@@ -95,21 +96,51 @@ impl GrantKeys {
 
     /// Only the leader can turn enforcement off or go back to an earlier key, as it does after a restore.
     async fn ask(&self) -> Known {
-        let request = |linearizable| MetadataRequest::GrantKey { linearizable }.into();
-        match self.metadata.open(&request(true), TIMEOUT).await.map(|reply| reply.response) {
+        let request = MetadataRequest::GrantKey { linearizable: true }.into();
+        // A slow or broken route to the leader must not delay a revocation.
+        let meanwhile = async {
+            loop {
+                tokio::time::sleep(TIMEOUT).await;
+                if let Some(key) = self.newer_key().await {
+                    return key;
+                }
+            }
+        };
+        let response = tokio::select! {
+            reply = self.metadata.open(&request, TIMEOUT) => reply.map(|reply| reply.response),
+            key = meanwhile => return Known::Enforced(Some(key)),
+        };
+        match response {
             Ok(Response::GrantKey(key)) => return key.map_or(Known::Open, |key| Known::Enforced(Some(key))),
             // The cluster runs a release without grants.
             Err(error) if error.code == ErrorCode::BadRequest => return Known::Open,
             _ => {}
         }
-        match (self.metadata.call_around(&request(false), TIMEOUT).await, self.known()) {
-            (Ok(Response::GrantKey(Some(new))), Known::Enforced(Some(old))) if new.epoch <= old.epoch => {
-                Known::Enforced(Some(old))
-            }
-            (Ok(Response::GrantKey(Some(new))), _) => Known::Enforced(Some(new)),
-            (_, Known::Nothing) => Known::Open,
-            (_, known) => known,
+        match (self.newer_key().await, self.known()) {
+            (Some(key), _) => Known::Enforced(Some(key)),
+            (None, Known::Nothing) => Known::Open,
+            (None, known) => known,
         }
+    }
+
+    /// Asks a majority of the members, because the nearest one may be cut off from the leader.
+    async fn newer_key(&self) -> Option<GrantKey> {
+        let request = MetadataRequest::GrantKey { linearizable: false }.into();
+        let members = self.metadata.targets();
+        let mut calls = FuturesUnordered::new();
+        for member in &members {
+            calls.push(self.metadata.open_at(&member.node, &request, TIMEOUT));
+        }
+        let mut keys = Vec::new();
+        while 2 * keys.len() <= members.len()
+            && let Some(reply) = calls.next().await
+        {
+            if let Ok(Response::GrantKey(key)) = reply.map(|reply| reply.response) {
+                keys.push(key);
+            }
+        }
+        let newest = keys.into_iter().flatten().max_by_key(|key| key.epoch);
+        newest.filter(|new| !matches!(self.known(), Known::Enforced(Some(old)) if new.epoch <= old.epoch))
     }
 
     async fn mark(&self, is_enforced: bool) {

@@ -37,6 +37,8 @@ pub(crate) struct Members {
 
 impl Members {
     pub(crate) async fn change(&self, command: MemberCommand) -> Result<Response, RpcError> {
+        // Replication to other members postpones the timeout below.
+        let retry_until = std::time::Instant::now() + 2 * CATCH_UP;
         let changing = async {
             loop {
                 let changed = match &command {
@@ -55,10 +57,11 @@ impl Members {
                     // Retry: the previous change is about to commit, or a stale connection to the node that
                     // was at this address has yet to time out.
                     Err(error)
-                        if matches!(
-                            error.code,
-                            ErrorCode::Busy | ErrorCode::Unreachable | ErrorCode::Timeout
-                        ) =>
+                        if std::time::Instant::now() < retry_until
+                            && matches!(
+                                error.code,
+                                ErrorCode::Busy | ErrorCode::Unreachable | ErrorCode::Timeout
+                            ) =>
                     {
                         tokio::time::sleep(PAUSE).await;
                     }

@@ -82,6 +82,10 @@ impl Address {
     /// Returns the socket address to bind. For a host name or a public IPv4 address, that is every interface.
     pub fn to_bind(&self) -> SocketAddr {
         match self.host {
+            // The shared range of RFC 6598, which VPNs use.
+            Host::Ip(IpAddr::V4(ip)) if matches!(ip.octets(), [100, 64..128, ..]) => {
+                SocketAddr::from((ip, self.port))
+            }
             // A public address often belongs to a NAT, and not to the machine.
             Host::Ip(IpAddr::V4(ip)) if !(ip.is_private() || ip.is_loopback() || ip.is_link_local()) => {
                 SocketAddr::from(([0; 4], self.port))

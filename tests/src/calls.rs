@@ -107,8 +107,6 @@ pub fn one_of_each(now_ms: u64) -> Vec<Request> {
         MetadataRequest::GatewayBeat(None),
         MetadataRequest::Gateways,
         MetadataRequest::GrantKey { linearizable: false },
-        MetadataRequest::Network,
-        MetadataRequest::Probe(Vec::new()),
     ];
     let put = PutRequest {
         upload: UploadId::new(now_ms, [3; 10]),
@@ -134,8 +132,9 @@ pub fn one_of_each(now_ms: u64) -> Vec<Request> {
         DataRequest::ClaimPiece(put),
         DataRequest::ReadLeaf(read),
     ];
-    let all: Vec<Request> =
-        metadata.into_iter().map(Request::from).chain(data.into_iter().map(Request::from)).collect();
+    let mut all = Vec::from(metadata.map(Request::from));
+    all.extend(data.map(Request::from));
+    all.extend([MetadataRequest::Network, MetadataRequest::Probe(vec![])].map(Request::from));
     let kinds: Vec<CallKind> = all.iter().map(Request::kind).collect();
     assert_eq!(kinds, CallKind::EVERY, "one of each");
     all
@@ -213,5 +212,7 @@ pub fn an_answer_of_each() -> Vec<Response> {
             silent_ms: 1,
             report: Some(Default::default()),
         }]),
+        Response::Network(Default::default()),
+        Response::Probed(vec![None]),
     ]
 }

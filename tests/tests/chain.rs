@@ -459,7 +459,7 @@ pub(crate) fn found_a_successor(cluster: &Cluster, council: &str) {
         assert!(output.status.success(), "{args:?}: {}", String::from_utf8_lossy(&output.stderr));
         String::from_utf8(output.stdout).unwrap()
     };
-    wait_for(cluster, "all of it is final", |v| v["final_height"].as_u64() > Some(10));
+    wait_for(cluster, "all of it is final", |v| v["final_height"] == v["height"]);
     ["validator-1", "validator-2"].iter().for_each(|lost| cluster.devnet("kill", lost, &[]));
     let config = cluster.node_config("validator-3").display().to_string();
     let taken = run(&["--config", &config, "validator", "snapshot"]);

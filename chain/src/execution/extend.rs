@@ -43,7 +43,7 @@ pub(crate) struct ExecutedBlock {
 }
 
 /// Number of checkpoints whose changes may accumulate in memory while blocks are replayed.
-const MAX_UNFLUSHED_CHECKPOINTS: u64 = 64;
+const MAX_UNFLUSHED_CHECKPOINTS: usize = 64;
 
 /// A decoded batch: the key of the validator that created it, and its transactions.
 pub(crate) type Opened = (PublicKey, Vec<Transaction>);
@@ -71,10 +71,10 @@ pub(crate) struct Extender {
 }
 
 impl Extender {
-    /// Whether the state must be written to the database after this replayed block is durable, to bound
+    /// Whether the state must be written to the database after the last replayed block is durable, to bound
     /// memory.
-    pub(crate) fn must_flush_state(&self, block: Sequence) -> bool {
-        block.0.is_multiple_of(self.ledger.config.checkpoint_interval * MAX_UNFLUSHED_CHECKPOINTS)
+    pub(crate) fn must_flush_state(&self) -> bool {
+        self.ledger.state().unflushed_checkpoints() >= MAX_UNFLUSHED_CHECKPOINTS
     }
 
     /// Whether the next block has a checkpoint.

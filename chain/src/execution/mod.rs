@@ -155,7 +155,9 @@ impl Worker {
                 let stable = certificate.vote.sequence.0;
                 self.extender.recent.forget_committed(stable);
                 self.extender.ledger.announce(|heights| heights.stable = heights.stable.max(stable));
-                if self.extender.ledger.snapshots.is_due(Sequence(stable)) {
+                // Validators are most likely to choose the same height at a regular checkpoint.
+                let is_regular = stable.is_multiple_of(self.extender.ledger.config.checkpoint_interval);
+                if is_regular && self.extender.ledger.snapshots.is_due(Sequence(stable)) {
                     self.take_snapshot(drop)?;
                 }
             }
@@ -246,7 +248,7 @@ impl Worker {
             let added = self.extender.replay_block(block)?;
             self.unwritten.push_back((added, None));
             FaultPoint::BlockReplayed.reach();
-            let must_settle = self.extender.must_flush_state(sequence);
+            let must_settle = self.extender.must_flush_state();
             while (must_settle || self.unwritten.len() >= MAX_UNWRITTEN_BLOCKS) && self.report_next()? {}
             if must_settle {
                 self.extender.ledger.state_mut().settle()?;

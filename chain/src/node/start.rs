@@ -290,7 +290,7 @@ fn replay(extender: &Extender, durable: &Durable) -> Result<(), RunError> {
             )));
         };
         extender.conclude(extender.replay_block(block)?)?;
-        if extender.must_flush_state(next) {
+        if extender.must_flush_state() {
             ledger.state_mut().settle()?;
         }
         // Keep the last checkpoint of each epoch: it proves the next validator set to clients and new

@@ -1,6 +1,7 @@
 //! Serves JSON-RPC over one WebSocket. Calls run concurrently, and end when the socket closes.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use hyper::upgrade::Upgraded;
@@ -10,20 +11,22 @@ use jsonrpsee::types::error::reject_too_big_request;
 use soketto::Incoming;
 use soketto::connection::{Error, Receiver, Sender};
 use soketto::handshake::http::Server;
-use tokio::io::BufStream;
+use tokio::io::{AsyncRead, AsyncWrite, BufStream};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 use tokio_util::compat::{Compat, TokioAsyncReadCompatExt};
+use tokio_util::io::{InspectReader, InspectWriter};
 
 use super::dispatch::{Dispatcher, MAX_REQUEST, failure};
 
 const PING_EVERY: Duration = Duration::from_secs(30);
-/// A socket is closed after this time without a message or a pong.
+/// A socket is closed after this time in which it carried nothing but our pings.
 const SILENCE: Duration = Duration::from_secs(70);
+/// The size of a frame without payload.
+const PING_BYTES: usize = 2;
 /// Maximum number of messages that wait for the socket.
 const QUEUE: usize = 1024;
-
-type Socket = Compat<BufStream<TokioIo<Upgraded>>>;
 
 /// Runs until the socket is closed or fails.
 pub(super) async fn serve(
@@ -32,18 +35,36 @@ pub(super) async fn serve(
     dispatcher: Arc<Dispatcher>,
     caller: Extensions,
 ) {
-    let mut builder = handshake.into_builder(BufStream::new(TokioIo::new(upgraded)).compat());
+    let last_active = AtomicU64::new(0);
+    let opened = Instant::now();
+    let observe = |bytes: &[u8]| {
+        if bytes.len() > PING_BYTES {
+            last_active.store(opened.elapsed().as_secs(), Ordering::Relaxed);
+        }
+    };
+    let deadline = || opened + Duration::from_secs(last_active.load(Ordering::Relaxed)) + SILENCE;
+    let silence = async {
+        while Instant::now() < deadline() {
+            tokio::time::sleep_until(deadline()).await;
+        }
+    };
+    let socket = InspectReader::new(InspectWriter::new(TokioIo::new(upgraded), observe), observe);
+    let mut builder = handshake.into_builder(BufStream::new(socket).compat());
     builder.set_max_message_size(MAX_REQUEST);
     let ((sender, receiver), (outgoing, queue)) = (builder.finish(), mpsc::channel(QUEUE));
     // An error only ends the connection, which the client notices.
     tokio::select! {
         _ = write(sender, queue) => {}
         () = read(receiver, &outgoing, &dispatcher, &caller) => {}
+        () = silence => {}
     }
 }
 
-async fn write(mut sender: Sender<Socket>, mut queue: mpsc::Receiver<String>) -> Result<(), Error> {
-    let mut ping = tokio::time::interval_at(tokio::time::Instant::now() + PING_EVERY, PING_EVERY);
+async fn write(
+    mut sender: Sender<Compat<impl AsyncRead + AsyncWrite + Unpin>>,
+    mut queue: mpsc::Receiver<String>,
+) -> Result<(), Error> {
+    let mut ping = tokio::time::interval_at(Instant::now() + PING_EVERY, PING_EVERY);
     loop {
         tokio::select! {
             Some(message) = queue.recv() => sender.send_text_owned(message).await?,
@@ -54,7 +75,7 @@ async fn write(mut sender: Sender<Socket>, mut queue: mpsc::Receiver<String>) ->
 }
 
 async fn read(
-    mut receiver: Receiver<Socket>,
+    mut receiver: Receiver<Compat<impl AsyncRead + AsyncWrite + Unpin>>,
     outgoing: &mpsc::Sender<String>,
     dispatcher: &Arc<Dispatcher>,
     caller: &Extensions,
@@ -62,14 +83,14 @@ async fn read(
     let mut calls = JoinSet::new();
     loop {
         let mut message = Vec::new();
-        let received = tokio::time::timeout(SILENCE, receiver.receive(&mut message)).await;
+        let received = receiver.receive(&mut message).await;
         while calls.try_join_next().is_some() {}
         match received {
-            Ok(Ok(Incoming::Data(_))) => {
+            Ok(Incoming::Data(_)) => {
                 drop(calls.spawn(respond(message, outgoing.clone(), dispatcher.clone(), caller.clone())))
             }
-            Ok(Ok(Incoming::Pong(_))) => {}
-            Ok(Err(Error::MessageTooLarge { .. })) => {
+            Ok(Incoming::Pong(_)) => {}
+            Err(Error::MessageTooLarge { .. }) => {
                 let response = failure("null", reject_too_big_request(MAX_REQUEST as u32));
                 let _ = outgoing.send(dispatcher.charged(response)).await;
             }

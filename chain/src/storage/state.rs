@@ -359,6 +359,11 @@ impl LedgerState {
         Ok(())
     }
 
+    /// Returns the number of checkpoints whose changes are only in memory.
+    pub(crate) fn unflushed_checkpoints(&self) -> usize {
+        self.layers.len()
+    }
+
     /// Reads up to `max` holdings of an account, starting after the asset `after`. Uses the stable
     /// checkpoint's state, or the genesis state if there is no checkpoint yet.
     pub(crate) fn holdings(

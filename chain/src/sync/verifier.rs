@@ -139,7 +139,7 @@ mod tests {
     /// Runs a chain for a few blocks, and returns its stopped first validator's ledger.
     async fn grown(chain: &mut Chain) -> std::sync::Arc<Ledger> {
         (0..4).for_each(|i| chain.start(i));
-        chain.put(0, 0..1).await;
+        chain.grow(0..10).await;
         for i in 0..4 {
             chain.stop(i).await;
         }

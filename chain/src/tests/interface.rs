@@ -97,7 +97,7 @@ async fn a_slow_reader_is_cut_off_with_the_height_to_resume_at() {
     let mut chain = Chain::new(4);
     let parts = chain.start_open(0).await;
     (1..4).for_each(|i| chain.start(i));
-    chain.put(0, 0..1).await;
+    chain.grow(0..10).await;
     for i in 0..4 {
         chain.stop(i).await;
     }

@@ -128,3 +128,43 @@ async fn history_uses_a_complete_index_and_ingest_works_with_a_short_one() {
         chain.stop(i).await;
     }
 }
+
+/// Starts a proxy that forwards a validator's responses at 20 kB/s per connection.
+async fn throttled(validator: SocketAddr) -> SocketAddr {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    tokio::spawn(async move {
+        loop {
+            let (mut requests, mut client) = listener.accept().await.unwrap().0.into_split();
+            let (mut responses, mut server) =
+                tokio::net::TcpStream::connect(validator).await.unwrap().into_split();
+            tokio::spawn(async move { tokio::io::copy(&mut requests, &mut server).await });
+            tokio::spawn(async move {
+                let mut buffer = [0; 2000];
+                while let Ok(length @ 1..) = responses.read(&mut buffer).await
+                    && client.write_all(&buffer[..length]).await.is_ok()
+                {
+                    tokio::time::sleep(Duration::from_millis(100)).await;
+                }
+            });
+        }
+    });
+    address
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_block_that_takes_longer_than_the_timeout_is_exported() {
+    let mut chain = Chain::new(4);
+    (0..4).for_each(|i| chain.start(i));
+    let client = chain.client(0).await;
+    let record = chain.act(0, Record { topic: "t".into(), data: vec![7; 60_000] }.body());
+    let id = client.submit(vec![record]).await.unwrap()[0].id.unwrap();
+    let height = client.wait(id, Stage::Final, 60_000).await.unwrap().height.unwrap();
+    let slow = throttled(chain.rpc(0)).await;
+    let (found, _) = chain.sdk(&[slow], Duration::from_millis(100)).export(height).await.unwrap();
+    assert!(encode(&found.block).len() > 60_000);
+    for i in 0..4 {
+        chain.stop(i).await;
+    }
+}

@@ -104,7 +104,8 @@ async fn a_state_comes_back_from_a_split_snapshot() {
 async fn take_fetch_and_load(part_bytes: Option<usize>) {
     let mut chain = Chain::new(4);
     (0..4).for_each(|i| chain.start(i));
-    chain.put(0, 0..30).await;
+    chain.put(0, 0..20).await;
+    chain.grow(20..30).await;
     for i in 0..4 {
         chain.stop(i).await;
     }

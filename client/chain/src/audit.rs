@@ -4,10 +4,10 @@ use std::ops::RangeInclusive;
 
 use schemars::JsonSchema;
 use serde::Serialize;
-use wmall_chain_api::Hex;
-use wmall_client_light::ChainError;
+use wmall_chain_api::{ChainApiClient, Hex};
+use wmall_client_light::{ChainError, failed};
 use wmall_client_store::Progress;
-use wmall_ledger::Checkpoint;
+use wmall_ledger::{Checkpoint, decode};
 
 use crate::ChainClient;
 
@@ -69,9 +69,10 @@ impl ChainClient {
             sum.blocks += 1;
             progress(sum.blocks);
         }
-        let others = self
-            .network
-            .ask_each(|client| async move { self.network.proven_block(&client, last, &mut None).await });
+        let others = self.network.ask_each(|client| async move {
+            let found = decode(&client.block_proof(last).await.map_err(failed)?.0)?;
+            self.network.verify_block(&client, found, last, &mut None).await
+        });
         for (address, other) in others.await {
             if other.is_ok_and(|other| before.is_some_and(|hash| hash != other.block.header.hash())) {
                 return Err(ChainError::forked(&format!(

@@ -23,8 +23,10 @@ use crate::signing::{VALID_MS, chain_time};
 /// Number of nonce lanes used to send parts, and number of parts in flight per lane.
 const LANES: u8 = 8;
 const PARTS_PER_LANE: usize = 32;
+/// Number of parts per request. TCP carries them within the timeout even on a long, lossy link.
+const PARTS_PER_CALL: usize = 8;
 /// Number of history entries per request.
-const PAGE: u32 = 32;
+const PAGE: u32 = PARTS_PER_CALL as u32;
 /// How long to wait for a round of parts before resending the missing ones.
 const ROUND: Duration = Duration::from_secs(30);
 /// Delay between polls of a transaction index that is lagging.
@@ -217,8 +219,11 @@ impl ChainClient {
                 transactions.push(key.sign(Unsigned { lane, max_fee: fee, ..unsigned }));
             }
             let ids: Vec<Hex> = transactions.iter().map(|t| t.unsigned.id().into()).collect();
-            let bytes = transactions.iter().map(|transaction| Bytes(encode(transaction))).collect();
-            let answers = client.submit(bytes).await.map_err(failed)?;
+            let mut answers = Vec::new();
+            for some in transactions.chunks(PARTS_PER_CALL) {
+                let bytes = some.iter().map(|transaction| Bytes(encode(transaction))).collect();
+                answers.extend(client.submit(bytes).await.map_err(failed)?);
+            }
             let accepted = answers.iter().take_while(|answer| answer.refused.is_none()).count();
             taken += accepted as u32;
             refused = answers.into_iter().find_map(|answer| answer.refused).or(refused);

@@ -14,7 +14,7 @@ use wmall_chain_runtime::points::{PROGRAMS, Program};
 use wmall_chain_runtime::private::{PrivateRecord, RECORDS, record_position};
 use wmall_chain_runtime::reserve::{BASKET, GATEWAYS, Gateway, Listing};
 use wmall_chain_runtime::settlement::{DEPOSITS, Deposit, STATEMENTS, Statement, statement_position};
-use wmall_client_light::{ChainError, Connection, failed};
+use wmall_client_light::{ChainError, Connection, Network, failed};
 use wmall_ledger::{
     ASSET_TERMS, AccountId, Asset, AssetId, AssetTerms, CertifiedCheckpoint, FinalReceipt, Genesis, Header,
     Holding, Key, KeyProof, LightClient, Position, Transaction, TransactionId, asset_key, decode, encode,
@@ -197,9 +197,9 @@ pub fn verify_proof_file(file: &[u8], genesis: &Genesis) -> Result<Vec<Proven>, 
     all.iter().map(verify).collect()
 }
 
-async fn evidence(client: &WsClient, claim: Claim) -> Result<Evidence, ChainError> {
+async fn evidence(network: &Network, client: &WsClient, claim: Claim) -> Result<Evidence, ChainError> {
     if let Claim::Block { height } = claim {
-        let found: wmall_archive::FinalBlock = decode(&client.block_proof(height).await.map_err(failed)?.0)?;
+        let found = network.fetch_block(client, height).await?;
         return Ok(Evidence::Block(found.block.header, found.path, found.checkpoint));
     }
     if let Claim::Transaction { id } = claim {
@@ -226,7 +226,7 @@ impl ChainClient {
         let request = |client: Connection| async move {
             let mut all = Vec::new();
             for claim in claims {
-                all.push(evidence(&client, *claim).await?);
+                all.push(evidence(&self.network, &client, *claim).await?);
             }
             let epoch = all.iter().map(|evidence| evidence.checkpoint().checkpoint.epoch.0).max();
             let (_, ends) = self.network.light_at(&client, epoch.unwrap_or(0)).await?;

@@ -22,7 +22,7 @@ use wmall_transport::progress::Progress;
 use crate::error::IntoS3;
 use crate::memory::{self, Lease, Memory};
 
-/// How long a download waits while no read makes progress. It is shorter than the read timeouts of S3 clients, so that
+/// How long a download waits while its chunk makes no progress. It is shorter than the read timeouts of S3 clients, so that
 /// they get a status code.
 const READ_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long a download that has begun waits for memory before it is cut off.
@@ -31,6 +31,7 @@ const RESUME_WAIT: Duration = Duration::from_secs(50);
 const RECHECK: Duration = Duration::from_secs(1);
 /// Bytes that one download reads ahead. It is the largest chunk size.
 const WINDOW_BYTES: u64 = 16 << 20;
+const MAX_TRACKED_READS: usize = 16_384;
 const MAX_WINDOW_CHUNKS: u64 = 16;
 /// Longest range that is read by leaves instead of whole chunks.
 const MAX_LEAF_RANGE: u64 = 2 * LEAF as u64;
@@ -64,8 +65,8 @@ fn cache(bytes: u64) -> Cache<Key, Bytes, BySize> {
 pub(crate) struct Content {
     cache: Cache<Key, Bytes, BySize>,
     memory: Memory,
-    /// Progress of all reads. A download may wait for a chunk that another download reads.
-    reads: Progress,
+    /// Progress of recent reads. A download may wait for a chunk that another download reads.
+    reads: Cache<ChunkId, Progress>,
 }
 
 /// Bytes that count against the memory budget until they are sent.
@@ -81,7 +82,7 @@ impl AsRef<[u8]> for Leased {
 }
 
 /// A part that was cached, or a task that reads it. The task makes progress while the client is slow.
-type Part = Either<Bytes, AbortOnDropHandle<Result<Bytes, ClientError>>>;
+type Part = Either<Bytes, (Progress, AbortOnDropHandle<Result<Bytes, ClientError>>)>;
 
 /// Where the memory for the current chunk of a download comes from.
 #[derive(Clone, Copy)]
@@ -113,9 +114,10 @@ struct Download {
 impl Download {
     async fn next(&mut self) -> S3Result<Option<Bytes>> {
         if self.checked.elapsed() >= RECHECK && !(self.numbers.is_empty() && self.ahead.is_empty()) {
+            let limit = if self.client.is_wide_area() { 4 * RECHECK } else { RECHECK };
             // While the metadata nodes are unreachable, the download continues for as long as its grants last.
             if let Ok(Err(error)) =
-                tokio::time::timeout(RECHECK, self.client.check_access(self.file.id())).await
+                tokio::time::timeout(limit, self.client.check_access(self.file.id())).await
                 && !error.code().is_transient()
             {
                 return Err(error).s3();
@@ -140,8 +142,8 @@ impl Download {
         let Some((part, mut lease)) = self.ahead.pop_front() else { return Ok(None) };
         let mut bytes = match part {
             Either::Left(bytes) => bytes,
-            Either::Right(task) => {
-                let Ok(joined) = self.content.reads.timeout(READ_TIMEOUT, task).await else {
+            Either::Right((progress, task)) => {
+                let Ok(joined) = progress.timeout(READ_TIMEOUT, task).await else {
                     tracing::warn!(name: "a_gateway_request_failed", file = %self.file.id(), "timed out reading a chunk; check the file with `wmall verify`");
                     return Err(s3_error!(SlowDown, "the object's data cannot be read now; try again later"));
                 };
@@ -172,13 +174,20 @@ impl Download {
         }
         let by_leaves =
             self.range.end - self.range.start <= MAX_LEAF_RANGE && u64::from(length) > 2 * MAX_LEAF_RANGE;
-        Either::Right(AbortOnDropHandle::new(tokio::spawn(async move {
-            if by_leaves && let Some(bytes) = content.leaves(&client, (pool, &file, number), &within).await {
-                return Ok(bytes);
-            }
-            let reading = content.reads.track(client.read_chunk(pool, &file, number));
-            Ok(content.cache.get_or_insert_async(&(id, None), reading).await?.slice(within))
-        })))
+        let Ok(progress) =
+            content.reads.get_or_insert_with(&id, || Ok::<_, std::convert::Infallible>(Progress::default()));
+        Either::Right((
+            progress.clone(),
+            AbortOnDropHandle::new(tokio::spawn(async move {
+                if by_leaves
+                    && let Some(bytes) = content.leaves(&client, (pool, &file, number), &within).await
+                {
+                    return Ok(bytes);
+                }
+                let reading = progress.track(client.read_chunk(pool, &file, number));
+                Ok(content.cache.get_or_insert_async(&(id, None), reading).await?.slice(within))
+            })),
+        ))
     }
 }
 
@@ -196,7 +205,7 @@ pub(crate) fn body<E: std::error::Error + Send + Sync + 'static>(
 
 impl Content {
     pub(crate) fn new(bytes: u64, memory: Memory) -> Self {
-        Self { cache: cache(bytes), memory, reads: Progress::default() }
+        Self { cache: cache(bytes), memory, reads: Cache::new(MAX_TRACKED_READS) }
     }
 
     /// Streams a range that lies within a file, which `client` has just looked up. With `keys`, the file is decrypted,

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use jsonrpsee::core::client::Error as CallError;
@@ -11,6 +12,7 @@ use rustls::pki_types::{CertificateDer, ServerName};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
+use tokio_util::io::InspectReader;
 use wmall_base::text;
 use wmall_chain_base::{ChainAccess, ChainConfig, Hex, StatusView, Token};
 use wmall_proto::Address;
@@ -109,22 +111,35 @@ impl Dialer {
 
     /// Connects to a validator.
     pub async fn dial(&self, validator: &Address) -> Result<WsClient, ChainError> {
+        self.dial_counting(validator, self.timeout + DIAL, Arc::default()).await
+    }
+
+    /// Opens a connection whose calls time out after `timeout`, and which adds the bytes it reads to `received`.
+    pub(crate) async fn dial_counting(
+        &self,
+        validator: &Address,
+        timeout: Duration,
+        received: Arc<AtomicUsize>,
+    ) -> Result<WsClient, ChainError> {
+        let count = move |bytes: &[u8]| _ = received.fetch_add(bytes.len(), Ordering::Relaxed);
         let unreachable =
             |why: &dyn std::fmt::Display| ChainError::Unreachable(format!("{validator}: {why}"));
-        let builder =
-            WsClientBuilder::default().connection_timeout(DIAL).request_timeout(self.timeout + DIAL);
+        let builder = WsClientBuilder::default().connection_timeout(DIAL).request_timeout(timeout);
         let builder = builder.max_response_size(MAX_RESPONSE_BYTES);
         let url = format!("ws://{validator}");
         let late = |_| unreachable(&"timed out");
         let stream = tokio::time::timeout(DIAL, connect(validator)).await.map_err(late)?;
         let stream = stream.map_err(|e| unreachable(&e))?;
         let connected = match &self.tls {
-            None => builder.build_with_stream(url, stream).await,
+            None => builder.build_with_stream(url, InspectReader::new(stream, count)).await,
             Some((tls, headers)) => {
                 let secured =
                     tokio::time::timeout(DIAL, secure(tls, validator, stream)).await.map_err(late)?;
                 let stream = secured.map_err(|e| unreachable(&e))?;
-                builder.set_headers(headers.clone()).build_with_stream(url, stream).await
+                builder
+                    .set_headers(headers.clone())
+                    .build_with_stream(url, InspectReader::new(stream, count))
+                    .await
             }
         };
         connected.map_err(|error| match &error {

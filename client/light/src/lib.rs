@@ -7,6 +7,7 @@
 
 mod checkpoints;
 mod dial;
+mod download;
 mod epochs;
 mod error;
 mod health;

@@ -8,7 +8,7 @@ use futures_util::stream::{FuturesUnordered, StreamExt};
 use jsonrpsee_ws_client::WsClient;
 use wmall_archive::FinalBlock;
 use wmall_chain_base::{ChainConfig, GenesisDirectory, StatusView};
-use wmall_ledger::{CertifiedCheckpoint, Genesis, LightClient, decode};
+use wmall_ledger::{CertifiedCheckpoint, Genesis, LightClient};
 use wmall_proto::Address;
 use wmall_rbft::Zip215;
 
@@ -125,7 +125,11 @@ impl Network {
                     (false, 0, false) => return Ok(client),
                     faults => others.push((faults, client)),
                 },
-                Err(error) => last = error,
+                Err(error) => {
+                    let mut nearest = self.nearest.lock().unwrap_or_else(PoisonError::into_inner);
+                    nearest.take_if(|(index, _)| self.validators[*index] == *validator);
+                    last = error;
+                }
             }
         }
         others.into_iter().min_by_key(|(faults, _)| *faults).map(|(_, client)| client).ok_or(last)
@@ -163,7 +167,17 @@ impl Network {
         height: u64,
         known: &mut Option<Followed>,
     ) -> Result<FinalBlock, ChainError> {
-        let found: FinalBlock = decode(&client.block_proof(height).await.map_err(failed)?.0)?;
+        self.verify_block(client, self.fetch_block(client, height).await?, height, known).await
+    }
+
+    /// Verifies that `found` is the final block at `height`. `known` is as in [`Self::proven_block`].
+    pub async fn verify_block(
+        &self,
+        client: &WsClient,
+        found: FinalBlock,
+        height: u64,
+        known: &mut Option<Followed>,
+    ) -> Result<FinalBlock, ChainError> {
         if found.block.header.sequence.0 != height {
             return Err(ChainError::NotProven("the proof is for a different block".into()));
         }

@@ -13,7 +13,7 @@ const PROBES: usize = 40;
 impl Client {
     /// Returns whether this client is connected to a metadata node at another site.
     pub fn is_wide_area(&self) -> bool {
-        !self.inner.endpoint.allowance(&self.inner.members.targets()).is_zero()
+        self.inner.is_wide_area()
     }
 
     /// Returns the leader's last measurement of the links between nodes. Needs feature level 7.

@@ -421,6 +421,15 @@ impl ClientInner {
         self.read_map().await.map(drop)
     }
 
+    /// Refreshes the cluster map before a chunk is retried. Between sites, the nearest member may be cut off.
+    pub(crate) async fn refresh_for_retry(&self) {
+        let _ = if self.is_wide_area() { self.refresh_from_leader().await } else { self.refresh().await };
+    }
+
+    pub(crate) fn is_wide_area(&self) -> bool {
+        !self.endpoint.allowance(&self.members.targets()).is_zero()
+    }
+
     /// Fetches the cluster map, and returns whether the response came from the leader.
     async fn read_map(&self) -> Result<bool, RpcError> {
         let known = self.map.topology().version;

@@ -66,11 +66,12 @@ impl Windows {
         let waiting = async {
             let turn = window.queue.lock().await;
             let fits = |usage: &Usage| usage.in_flight == 0 || usage.in_flight + bytes <= usage.limit;
-            let _ = window.usage.subscribe().wait_for(fits).await;
+            let room = async { drop(window.usage.subscribe().wait_for(fits).await) };
+            // Transfers that have stalled do not use the link.
+            let _ = window.progress.timeout(TARGET, room).await;
             turn
         };
-        // Transfers that have stalled do not use the link.
-        let turn = window.progress.timeout(TARGET, window.progress.share(waiting)).await;
+        let turn = window.progress.share(waiting).await;
         window.usage.send_modify(|usage| usage.in_flight += bytes);
         let _reserved = Reserved(&window, bytes);
         drop(turn);
@@ -83,5 +84,25 @@ impl Windows {
                 ((usage.done - done_before) as f64 * TARGET.div_duration_f64(started.elapsed())) as u64;
         });
         Ok(output)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_large_transfer_waits_for_the_window_and_a_small_one_does_not() {
+        let windows = Windows::default();
+        let target = Target::data(&"data-1".parse().unwrap(), &"10.0.0.1:7500".parse().unwrap());
+        let passes = |bytes| windows.run(&target, bytes, async { Ok::<_, ()>(()) }).now_or_never().is_some();
+        let mut running =
+            Box::pin(windows.run(&target, INITIAL_BYTES, std::future::pending::<Result<(), ()>>()));
+        assert!((&mut running).now_or_never().is_none());
+        assert_eq!([4096, MIN_BYTES].map(passes), [true, false]);
+        drop(running);
+        assert!(passes(2 * INITIAL_BYTES));
     }
 }

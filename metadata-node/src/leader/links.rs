@@ -127,7 +127,9 @@ impl LinkMonitor {
         let disks = topology.disks.keys().copied();
         let disks_left =
             disks.filter(|disk| topology.node_of(*disk).is_some_and(|node| !zones.contains(&node.zone)));
+        let refusing =
+            |disks| refusing_pools(&topology, &disks).iter().map(|pool| pool.refusing).sum::<u64>();
         2 * members_left <= topology.members.len()
-            || !zones.is_empty() && !refusing_pools(&topology, &disks_left.collect()).is_empty()
+            || refusing(disks_left.collect()) > refusing(topology.disks.keys().copied().collect())
     }
 }

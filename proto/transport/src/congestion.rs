@@ -26,6 +26,8 @@ const FLAT_ROUNDS: u32 = 3;
 const HEAVY_LOSS: f64 = 0.1;
 /// The ceiling allows a queue of one round trip plus this.
 const QUEUE: Duration = Duration::from_millis(50);
+/// A delay beyond that queue is taken for a new route once it has kept the window small for this long.
+const REROUTED_AFTER: Duration = Duration::from_secs(5);
 
 /// Estimates the path's rate from the bytes that each round trip delivers.
 #[derive(Clone, Default)]
@@ -37,6 +39,8 @@ struct Estimate {
     grown_to: f64,
     flat_rounds: u32,
     is_congested: bool,
+    /// Since when all round trips have been longer than the ceiling allows.
+    delayed_since: Option<Instant>,
 }
 
 /// The acknowledgements of one round trip.
@@ -51,6 +55,15 @@ struct Round {
 impl Estimate {
     fn rate(&self) -> f64 {
         self.rates.iter().copied().fold(0.0, f64::max)
+    }
+
+    fn add_round_trip(&mut self, sample: Duration, window: u64, now: Instant) {
+        let is_delayed = sample > 2 * self.round_trip + QUEUE && window <= INITIAL_WINDOW;
+        self.delayed_since = is_delayed.then(|| self.delayed_since.unwrap_or(now));
+        let is_rerouted = self.delayed_since.is_some_and(|since| now >= since + REROUTED_AFTER);
+        if is_rerouted || sample < self.round_trip || self.round_trip.is_zero() {
+            self.round_trip = sample;
+        }
     }
 
     fn add(&mut self, round: Round, took: Duration) {
@@ -107,7 +120,7 @@ impl Controller for BoundedCubic {
         self.round.delivered += bytes;
         self.round.was_idle |= app_limited;
         self.newest_acknowledged = self.newest_acknowledged.max(sent);
-        self.estimate.round_trip = rtt.min();
+        self.estimate.add_round_trip(now.saturating_duration_since(sent), self.window(), now);
     }
 
     fn on_end_acks(&mut self, now: Instant, _: u64, app_limited: bool, _: Option<u64>) {
@@ -174,6 +187,22 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    #[test]
+    fn a_lasting_delay_is_a_new_route_unless_the_window_explains_it() {
+        for (window, expected_ms) in [(40 << 10, 150), (4 << 20, 20)] {
+            let mut estimate = Estimate::default();
+            let start = Instant::now();
+            for (second, ms) in [(0, 20), (1, 150), (7, 150)] {
+                estimate.add_round_trip(
+                    Duration::from_millis(ms),
+                    window,
+                    start + Duration::from_secs(second),
+                );
+            }
+            assert_eq!(estimate.round_trip.as_millis(), expected_ms);
+        }
+    }
 
     proptest! {
         /// The link queues half of its bandwidth-delay product, and changes its rate twice.

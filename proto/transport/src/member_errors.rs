@@ -37,6 +37,8 @@ pub(crate) struct MemberErrors {
     /// Whether any attempt may have executed the request. Never reset, because a later error only describes a
     /// later attempt.
     uncertain: bool,
+    /// The last member that forwarded the request.
+    forwarder: Option<NodeName>,
 }
 
 impl MemberErrors {
@@ -55,6 +57,7 @@ impl MemberErrors {
     /// Merges in the errors of a later round.
     pub(crate) fn take(&mut self, later: Self) {
         self.uncertain |= later.uncertain;
+        self.forwarder = later.forwarder.or(self.forwarder.take());
         later.words.into_iter().for_each(|word| self.record(&word.node, word.error));
     }
 
@@ -73,11 +76,18 @@ impl MemberErrors {
         self.words.iter().find(|w| w.node == *node).map(|w| w.error.code)
     }
 
-    /// Returns whether a leader hint from any member names `node`.
+    /// Records that a member forwards the request, so that its error is the leader's.
+    pub(crate) fn speaks_for_leader(&mut self, node: &NodeName) {
+        self.forwarder = Some(node.clone());
+    }
+
+    /// Returns whether a leader hint from any member names `node`, or `node` speaks for the leader.
     pub(crate) fn is_named_as_leader(&self, node: &NodeName) -> bool {
-        self.words
-            .iter()
-            .any(|w| w.error.code == ErrorCode::NotLeader && w.error.leader_name() == Some(node.as_str()))
+        self.forwarder.as_ref() == Some(node)
+            || self
+                .words
+                .iter()
+                .any(|w| w.error.code == ErrorCode::NotLeader && w.error.leader_name() == Some(node.as_str()))
     }
 
     /// Returns whether all `members` have returned a non-transient error.

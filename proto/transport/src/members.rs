@@ -31,13 +31,16 @@ const FIRST_PAUSE: Duration = Duration::from_millis(50);
 const LONGEST_PAUSE: Duration = Duration::from_millis(800);
 /// Interval at which a caller that uses a distant member tries a near one, and one that uses a follower tries without.
 const REROUTE_EVERY: Duration = Duration::from_secs(10);
+/// The same after a member has kept a call waiting, as a deposed leader does.
+const REROUTE_AFTER_DELAY: Duration = Duration::from_secs(120);
 
 /// How calls reach the leader.
 #[derive(Default)]
 struct Routing {
     /// The follower that forwards them.
     through: Option<NodeName>,
-    chosen: Option<Instant>,
+    /// When to try the nearest member again.
+    expires: Option<Instant>,
 }
 
 /// The nodes to send calls to. Never empty, and bounded by the cluster map and the seeds.
@@ -112,7 +115,11 @@ impl Members {
         request: &Request,
         timeout: Duration,
     ) -> Result<Reply, RpcError> {
-        self.endpoint.open_by(route, member, request, timeout).await?.finish().await
+        let onwards = match route {
+            Route::ToLeader => self.endpoint.allowance(&self.known().targets),
+            Route::Direct => Duration::ZERO,
+        };
+        self.endpoint.open_by(route, member, request, timeout + onwards).await?.finish().await
     }
 
     /// Sorts indexes of `members` by distance. Equally near members keep their order.
@@ -127,9 +134,9 @@ impl Members {
     async fn first(&self, members: &[Target], request: &Request, deadline: Instant) -> usize {
         let last = self.leader.load(Ordering::Relaxed) % members.len();
         // A near member that is cut off from the leader would serve an outdated map without an error.
-        let is_due = |at: Instant| at.elapsed() >= REROUTE_EVERY && request.kind() != CallKind::GetTopology;
-        if self.routing().chosen.is_none_or(is_due) {
-            *self.routing() = Routing { through: None, chosen: Some(Instant::now()) };
+        let is_due = |at: Instant| Instant::now() >= at && request.kind() != CallKind::GetTopology;
+        if self.routing().expires.is_none_or(is_due) {
+            *self.routing() = Routing { through: None, expires: Some(Instant::now() + REROUTE_EVERY) };
         } else if self.endpoint.pool.distance(&members[last]).is_some() {
             return last;
         }
@@ -375,6 +382,11 @@ impl Members {
                 Err(error) => error,
             };
             self.skip_if_timed_out(&error, at, members.len());
+            if route == Route::ToLeader {
+                said.speaks_for_leader(&member.node);
+            } else if matches!(error.code, ErrorCode::Timeout | ErrorCode::NoQuorum) {
+                self.routing().expires = Some(Instant::now() + REROUTE_AFTER_DELAY);
+            }
             if let Some(leader) = error.leader() {
                 self.learn_one(&leader);
                 members = self.known().targets.clone();
@@ -389,7 +401,8 @@ impl Members {
                 |to: usize| matches!(code_of(to), Some(ErrorCode::NotLeader | ErrorCode::NoQuorum));
             let is_distant = |to: usize| {
                 !members[to].address.is_loopback()
-                    && !self.endpoint.remoteness([&members[to], &member])[0].is_zero()
+                    && (code_of(to) == Some(ErrorCode::Timeout)
+                        || !self.endpoint.remoteness([&members[to], &member])[0].is_zero())
             };
             next = match hinted {
                 _ if full => None,

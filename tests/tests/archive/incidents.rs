@@ -44,6 +44,11 @@ impl Net {
         VALIDATORS.iter().for_each(|validator| wait_for(&self.cluster, validator, &holds));
     }
 
+    /// Waits until every validator has adopted the archive's blocks.
+    fn wait_adopted(&self) {
+        self.wait_all(|v| v["final_height"].as_u64() >= Some(self.top()) && v["adopting_height"].is_null());
+    }
+
     fn top(&self) -> u64 {
         self.told.keys().next_back().copied().unwrap_or(0)
     }
@@ -240,7 +245,7 @@ fn rolled_back_validators_adopt_the_archive_and_resume_from_its_last_block() {
     net.back_up_validators();
     net.grow_past(40);
     net.roll_back(&VALIDATORS);
-    net.wait_all(|v| v["final_height"].as_u64() >= Some(net.top()) && v["rejoin"].is_object());
+    net.wait_adopted();
     assert!(net.wait_finding("CHAIN_STOPPED")["what"].as_str().unwrap().contains("vote log lost"));
     net.cluster.fails(&["chain", "status"]).expect(4, "chain_halted");
     assert!(net.cluster.run(&["status"]).starts_with("The chain is halted"));
@@ -279,7 +284,7 @@ fn fork_made_while_the_store_was_unreachable_stops_the_chain() {
     net.each("stop", &VALIDATORS);
     net.each("start", &net.members);
     VALIDATORS.iter().for_each(|validator| net.cluster.devnet("start", validator, &["--wipe"]));
-    net.wait_all(|v| v["final_height"].as_u64() >= Some(net.top()) && v["adopting_height"].is_null());
+    net.wait_adopted();
     net.resume();
     net.grow_past(net.top());
     net.assert_final_blocks_are_readable();

@@ -102,7 +102,7 @@ impl ClientInner {
                     .hint("`wmall chunk show` lists the disks that should hold its pieces"));
             }
             tokio::time::sleep(PAUSE).await;
-            let _ = Box::pin(self.refresh()).await;
+            Box::pin(self.refresh_for_retry()).await;
         }
     }
 

@@ -151,7 +151,7 @@ impl ChunkPut {
             }
             tokio::time::sleep(PAUSE).await;
             // The cluster map may have changed, and the leader may have detected unresponsive nodes.
-            let _ = self.store.refresh().await;
+            Box::pin(self.store.refresh_for_retry()).await;
         }
     }
 

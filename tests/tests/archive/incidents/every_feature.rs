@@ -194,7 +194,8 @@ fn every_feature_survives_each_recovery() {
     site.net.back_up_validators();
     site.net.grow_past(site.net.top() + 20);
     site.net.roll_back(&VALIDATORS);
-    site.net.wait_all(|v| v["final_height"].as_u64() >= Some(site.net.top()) && v["rejoin"].is_object());
+    site.net.wait_adopted();
+    site.net.wait_finding("CHAIN_STOPPED");
     site.net.resume();
     site.assert_records_and_chains();
     crate::chain::found_a_successor(&site.net.cluster, &site.net.cluster.path("net/accounts/operator.key"));

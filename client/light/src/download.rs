@@ -1,0 +1,53 @@
+//! Fetches blocks, which can take longer than one call's timeout on a slow link.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use jsonrpsee::core::client::Error as CallError;
+use jsonrpsee_ws_client::WsClient;
+use wmall_archive::FinalBlock;
+use wmall_chain_base::Bytes;
+use wmall_ledger::decode;
+use wmall_proto::Address;
+
+use crate::error::{ChainError, failed};
+use crate::network::Network;
+use crate::rpc::LightApiClient;
+
+/// A download has stalled if fewer than [`MIN_BYTES`] arrive in this time.
+const STALL: Duration = Duration::from_secs(10);
+const MIN_BYTES: usize = 32 << 10;
+/// Enough for the largest block on the slowest supported link.
+const LONGEST: Duration = Duration::from_secs(3600);
+
+impl Network {
+    /// Fetches a block with its proof, unverified. If `client` times out, downloads the block from the first
+    /// validator that keeps sending.
+    pub async fn fetch_block(&self, client: &WsClient, height: u64) -> Result<FinalBlock, ChainError> {
+        match client.block_proof(height).await {
+            Err(CallError::RequestTimeout) => {}
+            response => return Ok(decode(&response.map_err(failed)?.0)?),
+        }
+        let nearest = self.nearest().await;
+        for validator in self.validators[nearest..].iter().chain(&self.validators[..nearest]) {
+            if let Some(bytes) = Box::pin(self.download(validator, height)).await {
+                return Ok(decode(&bytes.0)?);
+            }
+        }
+        Err(failed(CallError::RequestTimeout))
+    }
+
+    async fn download(&self, validator: &Address, height: u64) -> Option<Bytes> {
+        let received = Arc::<AtomicUsize>::default();
+        let client = self.dialer.dial_counting(validator, LONGEST, received.clone()).await.ok()?;
+        let mut response = std::pin::pin!(client.block_proof(height));
+        loop {
+            match tokio::time::timeout(STALL, &mut response).await {
+                Ok(response) => return response.ok(),
+                Err(_) if received.swap(0, Ordering::Relaxed) < MIN_BYTES => return None,
+                Err(_) => {}
+            }
+        }
+    }
+}
