@@ -46,6 +46,11 @@ pub(crate) struct StatusSource {
     pub(crate) links: Arc<LinkMonitor>,
 }
 
+/// The error for a stop that broken links make unsafe.
+fn cut_off(harm: &str, links: &str) -> RpcError {
+    RpcError::new(ErrorCode::Unsafe, format!("{harm}: there is {links}")).hint("repair these links first")
+}
+
 impl StatusSource {
     pub(crate) fn compute(&self, now: Instant) -> Result<ClusterStatus, StoreError> {
         Ok(self.with_grades(self.state.grades(&self.silent(now))?, now))
@@ -144,18 +149,46 @@ impl StatusSource {
         // A leader needs a link to each member of its majority.
         let left = staying.iter().map(|leader| network.linked(leader, &staying)).max().unwrap_or(0);
         if !metadata.is_empty() && left * 2 <= voters.len() {
-            let broken =
-                network.describe_broken().map(|links| format!("; there is {links}")).unwrap_or_default();
-            let reason = format!(
-                "only {left} of {} metadata nodes would remain, which is not a quorum{broken}",
-                voters.len()
-            );
+            if let Some(links) = network.describe_broken() {
+                return Err(cut_off("the remaining metadata nodes may not form a quorum", &links));
+            }
+            let reason =
+                format!("only {left} of {} metadata nodes would remain, which is not a quorum", voters.len());
             return Err(RpcError::new(ErrorCode::Unsafe, reason).hint(
                 "first start the members that are down, or stop fewer at a time; see `wmall meta \
                      member ls`",
             ));
         }
+        if let Some(links) = network.describe_broken()
+            && let Some(zone) = self.zone_without_writes(&data, network, now)
+        {
+            return Err(cut_off(&format!("zone {zone} would reach too few data nodes to write"), &links));
+        }
         self.without(&data, now).map_err(RpcError::internal)
+    }
+
+    /// Returns a zone that depends on the `stopped` data nodes for its writes, because of its broken links.
+    fn zone_without_writes(
+        &self,
+        stopped: &BTreeSet<NodeName>,
+        network: &NetworkStatus,
+        now: Instant,
+    ) -> Option<String> {
+        let topology = self.state.topology();
+        let taking = self.taking(&self.nodes(&topology, &self.state.counters().1, now));
+        let zone_of = |name: &str| Some(&topology.nodes.get(&name.parse::<NodeName>().ok()?)?.zone);
+        let broken = network.links.iter().filter(|link| link.path.is_none());
+        let zones = broken.filter_map(|link| zone_of(&link.from).zip(zone_of(&link.to)));
+        let cuts = BTreeSet::from_iter(zones.flat_map(|(a, b)| [(a, b), (b, a)]));
+        let refusing = |zone, stopped: &BTreeSet<NodeName>| {
+            let is_reached =
+                |node: &NodeInfo| !cuts.contains(&(zone, &node.zone)) && !stopped.contains(&node.name);
+            let disks = taking.iter().copied().filter(|disk| topology.node_of(*disk).is_some_and(is_reached));
+            refusing_pools(&topology, &disks.collect()).iter().map(|pool| pool.refusing).sum::<u64>()
+        };
+        let harmed =
+            cuts.iter().find(|(zone, _)| refusing(*zone, stopped) > refusing(*zone, &BTreeSet::new()));
+        harmed.map(|(zone, _)| zone.to_string())
     }
 
     /// Predicts the effect of stopping the given data nodes, in addition to those in maintenance.

@@ -17,12 +17,14 @@ pub const MAX_PROBED: usize = 32;
 /// Maximum number of links that a finding names.
 const MAX_NAMED: usize = 6;
 
-/// What a connection has measured since it was opened.
+/// What a connection has measured.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct Path {
     /// The shortest round trip in microseconds. It is 0 on loopback.
     pub round_trip_us: u64,
-    /// Lost packets per million sent.
+    /// The average of the latest round trips in microseconds.
+    pub recent_round_trip_us: u64,
+    /// Lost bytes per million that were sent in the last minutes.
     pub loss_ppm: u32,
     /// The largest IP packet that is known to pass, in bytes.
     pub mtu: u16,
@@ -39,7 +41,8 @@ impl fmt::Display for Path {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let round_trip = self.round_trip_us as f64 / 1e3;
         let loss = f64::from(self.loss_ppm) / 1e4;
-        write!(f, "round trip {round_trip:.1} ms, loss {loss:.1}%, MTU {}", self.mtu)
+        let recent = self.recent_round_trip_us as f64 / 1e3;
+        write!(f, "round trip {round_trip:.1} ms (now {recent:.1}), loss {loss:.1}%, MTU {}", self.mtu)
     }
 }
 
@@ -182,8 +185,12 @@ mod tests {
         let pairs = nodes.split(' ').flat_map(|from| nodes.split(' ').map(move |to| (from, to)));
         let links = pairs.filter(|(from, to)| from != to).map(|(from, to)| {
             let round_trip_us = if from[..1] == to[..1] { 200 } else { 60_000 };
-            let path =
-                (!broken.contains(&(from, to))).then_some(Path { round_trip_us, loss_ppm: 0, mtu: 1500 });
+            let path = (!broken.contains(&(from, to))).then_some(Path {
+                round_trip_us,
+                recent_round_trip_us: 0,
+                loss_ppm: 0,
+                mtu: 1500,
+            });
             Link { from: from.into(), to: to.into(), path }
         });
         NetworkStatus::new(links.collect(), |site| site.len() > 1)

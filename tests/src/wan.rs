@@ -36,7 +36,7 @@ impl Quality {
     /// A good connection between cities.
     pub const CITIES: Self = Self { mbit: 100.0, round_trip_ms: 60, ..Self::IDEAL };
     /// The worst network that is supported, through a WireGuard tunnel.
-    pub const WORST: Self = Self { mbit: 5.0, round_trip_ms: 300, loss: 0.02, mtu: 1420 };
+    pub const WORST: Self = Self { mbit: 5.0, round_trip_ms: 300, loss: 0.02, mtu: 1280 };
 }
 
 struct Lines {
@@ -135,8 +135,6 @@ impl Wan {
                 must(&format!("ip addr add {}/24 dev wan", ip(site)));
                 must("ip link set wan txqueuelen 20000 up");
                 must("ip link set lo up");
-                // A tunnel's router limits the segments of TCP, but cannot do that for QUIC.
-                must(&format!("ip route replace {}/24 dev wan advmss {}", ip(0), quality.mtu - 40));
                 Arc::new(device)
             })
         });

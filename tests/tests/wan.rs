@@ -90,10 +90,20 @@ fn a_site_works_without_its_link_to_the_leader_and_health_names_the_link() {
     wait_finding(&sites, third, "LINK_BROKEN", &pair("metadata"));
     wait_finding(&sites, third, "VALIDATOR_LINK_BROKEN", &pair("validator"));
     assert_writes_and_reads(&sites, cut);
-    sites.pay(third);
-    for (node, code) in
-        [(format!("validator-{third}"), 5), (format!("metadata-{third}"), 5), (format!("validator-{cut}"), 0)]
-    {
+    wait_finding(&sites, cut, "VALIDATOR_LINK_BROKEN", &format!("validator-{cut}"));
+    wait_finding(&sites, third, "LINK_BROKEN", &pair("data"));
+    sites.pay(cut);
+    let config = wmall_client::ClientConfig::load(&sites.path("net/client.toml")).unwrap().chain.unwrap();
+    let network = wmall_client_light::Network::open(&config, LIMIT).unwrap();
+    let home =
+        at(cut, || tokio::runtime::Runtime::new().unwrap().block_on(network.home_or_nearest(leader - 1)));
+    assert_ne!(home, leader - 1);
+    for (node, code) in [
+        (format!("data-{third}"), 5),
+        (format!("validator-{third}"), 5),
+        (format!("metadata-{third}"), 5),
+        (format!("validator-{cut}"), 0),
+    ] {
         let output = sites.attempt(third, &format!("node ok-to-stop {node}"));
         assert_eq!(output.status.code(), Some(code), "{node}: {output:?}");
     }
@@ -132,6 +142,10 @@ fn a_large_commit_and_a_lost_site_do_not_stop_the_worst_supported_network() {
     sites.run(OFFICE, "put large files/large");
     sites.pay(follower);
     std::fs::remove_dir_all(sites.path(&format!("net/nodes/validator-{leader}/data"))).unwrap();
+    sites.run(
+        leader,
+        &format!("--config net/nodes/validator-{leader}/validator.toml validator init --rejoin"),
+    );
     lost.iter().for_each(|node| sites.start(node));
     let height = sites.pay(follower);
     sites.wait_repaired(follower);

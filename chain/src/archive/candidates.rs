@@ -176,6 +176,8 @@ impl<'a> Candidates<'a> {
             match progress::timeout(limit, self.next()).await {
                 Ok(next) => return next,
                 Err(_) if self.after != before => {}
+                // The distance is known only once the client has connected.
+                Err(_) if limit == PAGE_TIMEOUT && self.store.is_wide_area() => {}
                 Err(_) => return Err(ArchiveError::Late(limit)),
             }
         }

@@ -66,7 +66,13 @@ pub(crate) async fn serve(
 ) -> Result<(), RunError> {
     let address = config.listen;
     let access = config.access.as_ref().map(Access::load).transpose().map_err(RunError::Access)?;
-    let bound = TcpListener::bind(address).await;
+    let bound = TcpListener::bind(address).await.and_then(|listener| {
+        // Without ICMP, TCP does not learn a tunnel's MTU. These segments fit the smallest one, 1280, also with IPv6.
+        if !address.ip().is_loopback() {
+            socket2::SockRef::from(&listener).set_tcp_mss(1220)?;
+        }
+        Ok(listener)
+    });
     let listener = bound.map_err(|source| RunError::Endpoint { address, source })?;
 
     let methods: Methods = api.clone().into_rpc().into();

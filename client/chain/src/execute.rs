@@ -190,7 +190,7 @@ impl ChainClient {
     /// Returns once it is proven that the attempt has not executed and never will.
     async fn until_void(&self, attempt: &Prepared) {
         let mut pause = FIRST_PAUSE;
-        for first in self.home(&attempt.transaction.unsigned.sender).. {
+        for first in self.home(&attempt.transaction.unsigned.sender).await.. {
             tokio::time::sleep(pause).await;
             pause = MAX_PAUSE.min(pause * 3 / 2);
             if let Ok(client) = self.connect(first).await

@@ -79,9 +79,9 @@ async fn submit(client: &WsClient, transaction: &Bytes) -> Result<(), Failed> {
 }
 
 impl ChainClient {
-    /// Returns the index of an account's home validator, which receives its transactions first.
-    pub(crate) fn home(&self, account: &AccountId) -> usize {
-        usize::from(account.0[0]) % self.network.validators.len().max(1)
+    /// Returns the index of an account's home validator, which receives its transactions first, or of its substitute.
+    pub(crate) async fn home(&self, account: &AccountId) -> usize {
+        self.network.home_or_nearest(usize::from(account.0[0]) % self.network.validators.len().max(1)).await
     }
 
     /// Sends a signed transaction, waits until it is final, and returns the proven receipt. The transaction
@@ -122,7 +122,8 @@ impl ChainClient {
         if let Err(why) = Transaction::check(&bytes.0, &self.network.genesis.id(), &Zip215) {
             return Err(Unsent::Other(ChainError::Refused(why.to_string())));
         }
-        let (home, count) = (self.home(&transaction.unsigned.sender), self.network.validators.len());
+        let home = self.home(&transaction.unsigned.sender).await;
+        let count = self.network.validators.len();
         let mut last = ChainError::Unreachable("the configuration lists no validators".into());
         // Validators that rejected the transaction permanently, and those that declined it for any reason.
         let (mut rejecting, mut declining, mut rejection) =

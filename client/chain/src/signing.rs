@@ -130,7 +130,7 @@ impl ChainClient {
             signers().for_each(|key| key.add_to(&mut transaction));
             Ok(Prepared { transaction, anchor })
         };
-        self.network.inquire(self.connect(self.home(&key.account())).await?, request).await
+        self.network.inquire(self.connect(self.home(&key.account()).await).await?, request).await
     }
 
     /// Drafts an unsigned transaction for the council's account in nonce lane 0, stating how many signatures

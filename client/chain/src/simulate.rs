@@ -42,7 +42,7 @@ impl ChainClient {
             signers.iter().map(|key| Signed { key: *key, signature: [0; 64] }).collect();
         signatures.sort_by_key(|signed| signed.key);
         let unsigned = Unsigned { signatures: signatures.len() as u8, ..unsigned.clone() };
-        let home = self.home(&unsigned.sender);
+        let home = self.home(&unsigned.sender).await;
         let bytes = Bytes(encode(&Transaction { unsigned, signatures }));
         let mut outcome = Err(ChainError::Unreachable("the configuration lists no validators".into()));
         let mut witnesses = self.network.witnesses();

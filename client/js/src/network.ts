@@ -90,6 +90,7 @@ export class Network {
   readonly chain: Uint8Array;
   private light?: LightClient;
   private preferred = 0;
+  private readonly silentUntil = new Map<Validator, number>();
 
   constructor(validators: string[], chainId: string, token: string | undefined) {
     if (!Array.isArray(validators) || validators.length === 0) {
@@ -99,10 +100,22 @@ export class Network {
     this.chain = parseId(chainId);
   }
 
+  /** Returns the first index from `first` on whose validator has not failed to respond in the last 30 s. */
+  responsive(first: number): number {
+    const count = this.validators.length;
+    for (let index = first; index < first + count; index++) {
+      if ((this.silentUntil.get(this.validators[index % count]) ?? 0) <= performance.now()) return index;
+    }
+    return first;
+  }
+
   /** Fetches a validator's status, and verifies the epochs up to its own. */
   async dial(index: number): Promise<Peer> {
     const [validator, height] = [this.validators[index % this.validators.length], this.light?.height ?? 0n];
-    const status = await validator.call("status", []);
+    const status = await validator.call("status", []).catch((error: unknown) => {
+      this.silentUntil.set(validator, performance.now() + 30_000);
+      throw error;
+    });
     if (status.chain !== hex.encode(this.chain)) {
       throw new WmallError("bad_config", `${validator.address} runs another chain, ${status.chain}`);
     }

@@ -206,8 +206,8 @@ class Delivery {
 export async function execute(network: Network, keys: Key[], body: Body, timeoutMs: number): Promise<Executed> {
   const [deadline, [home]] = [performance.now() + timeoutMs, parseAccount(keys[0].address)];
   do {
-    const attempt = await network.inquire((peer) => prepare(peer, network.chain, keys, body), home);
-    const outcome = await new Delivery(attempt).run(network, home, deadline);
+    const attempt = await network.inquire((peer) => prepare(peer, network.chain, keys, body), network.responsive(home));
+    const outcome = await new Delivery(attempt).run(network, network.responsive(home), deadline);
     if (outcome) return outcome;
   } while (performance.now() < deadline);
   throw new WmallError("refused", "not executed: other transactions of this account kept taking its nonce");

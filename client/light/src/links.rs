@@ -47,14 +47,20 @@ impl ChainLinks {
         NetworkStatus::new(links.collect(), |site| site.len() as u64 > spare)
     }
 
-    /// Returns the links and the critical sites. A link counts as broken if both its validators respond, and have had
+    /// Returns the links and the critical sites. A link counts as broken if both its validators run, and have had
     /// time to connect.
     pub fn status(&self) -> NetworkStatus {
         let is_settled = |link: &LinkView| link.age_ms >= CONNECTS_WITHIN_MS;
         self.network(|from, link| {
             let mut reverse = self.report_of(link.key).into_iter().flat_map(|(_, links)| links);
+            // The broken link may hide its far end from this client too.
+            let is_hidden = self.report_of(link.key).is_none()
+                && self.0.iter().flat_map(|(_, links)| links).any(|other| {
+                    other.key == link.key && other.path.is_some_and(|path| path.is_between_sites())
+                });
             link.path.is_some()
-                || is_settled(link) && reverse.any(|back| back.key == from.key && is_settled(back))
+                || is_settled(link)
+                    && (is_hidden || reverse.any(|back| back.key == from.key && is_settled(back)))
         })
     }
 

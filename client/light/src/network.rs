@@ -1,5 +1,6 @@
 //! Chooses validators, and reads their status and their final blocks.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -21,6 +22,8 @@ use crate::rpc::LightApiClient;
 
 /// How long the first validator may take to respond before the others are dialled as well.
 const HEAD_START: Duration = Duration::from_millis(20);
+/// The same for an account's home validator. It covers a connection over the longest supported link.
+const HOME_HEAD_START: Duration = Duration::from_millis(1500);
 /// How long a validator counts as the nearest.
 const NEAREST_FOR: Duration = Duration::from_secs(30);
 
@@ -38,8 +41,8 @@ pub struct Network {
     pub timeout: Duration,
     /// Opens the connections.
     pub dialer: Arc<Dialer>,
-    /// The index of the validator that responded first, and when it did.
-    nearest: Mutex<Option<(usize, Instant)>>,
+    /// The index of the validator that responded first, and when it did, by the home validator that was preferred.
+    nearest: Mutex<BTreeMap<Option<usize>, (usize, Instant)>>,
     pub(crate) epochs: Mutex<Epochs>,
 }
 
@@ -64,26 +67,36 @@ impl Network {
 
     /// Returns the index of the validator that responds first. The other connections are kept for later calls.
     pub async fn nearest(&self) -> usize {
-        let known = *self.nearest.lock().unwrap_or_else(PoisonError::into_inner);
+        self.first_to_respond(None).await
+    }
+
+    /// Like [`Self::nearest`], but returns `home` unless that validator is unreachable or cannot vote.
+    pub async fn home_or_nearest(&self, home: usize) -> usize {
+        self.first_to_respond(Some(home)).await
+    }
+
+    async fn first_to_respond(&self, home: Option<usize>) -> usize {
+        let known = self.nearest.lock().unwrap_or_else(PoisonError::into_inner).get(&home).copied();
         if let Some((index, _)) = known.filter(|(_, at)| at.elapsed() < NEAREST_FOR) {
             return index;
         }
-        if self.validators.len() < 2 || self.validators[0].is_loopback() {
-            return 0;
+        let (first, head_start) = home.map_or((0, HEAD_START), |home| (home, HOME_HEAD_START));
+        if self.validators.len() < 2 || self.validators.get(first).is_none_or(Address::is_loopback) {
+            return first;
         }
         let dial = |index: usize| async move {
-            tokio::time::sleep(if index == 0 { Duration::ZERO } else { HEAD_START }).await;
+            tokio::time::sleep(if index == first { Duration::ZERO } else { head_start }).await;
             let dialer = self.dialer.clone();
             let validator = self.validators[index].clone();
             let dialling = async move {
-                dialer.dial_with_status(&validator, QUICK_CALL_TIMEOUT).await.map(|(_, status)| status)
+                dialer.dial_with_recent_status(&validator, QUICK_CALL_TIMEOUT).await.map(|(_, status)| status)
             };
             let status = tokio::spawn(dialling).await.ok()?.ok()?;
             (!status.is_behind() && !status.is_cut_off()).then_some(index)
         };
         let dials = FuturesUnordered::from_iter((0..self.validators.len()).map(dial));
-        let index = dials.filter_map(std::future::ready).next().await.unwrap_or(0);
-        *self.nearest.lock().unwrap_or_else(PoisonError::into_inner) = Some((index, Instant::now()));
+        let index = dials.filter_map(std::future::ready).next().await.unwrap_or(first);
+        self.nearest.lock().unwrap_or_else(PoisonError::into_inner).insert(home, (index, Instant::now()));
         index
     }
 
@@ -127,7 +140,7 @@ impl Network {
                 },
                 Err(error) => {
                     let mut nearest = self.nearest.lock().unwrap_or_else(PoisonError::into_inner);
-                    nearest.take_if(|(index, _)| self.validators[*index] == *validator);
+                    nearest.retain(|_, (index, _)| self.validators[*index] != *validator);
                     last = error;
                 }
             }

@@ -193,6 +193,7 @@ fn links(age_ms: u64, round_trip_us: impl Fn(u8, u8) -> Option<u64>) -> ChainLin
             age_ms,
             path: round_trip_us(to.min(from), to.max(from)).map(|round_trip_us| Path {
                 round_trip_us,
+                recent_round_trip_us: 0,
                 loss_ppm: 0,
                 mtu: 1500,
             }),

@@ -363,7 +363,13 @@ impl Client {
     /// off.
     pub async fn save_snapshot<W: AsyncWrite + Unpin>(&self, out: &mut W) -> Result<u64, ClientError> {
         let request = MetadataRequest::Snapshot { local: false }.into();
-        receive_snapshot(self.inner.members.open(&request, SNAPSHOT_TIMEOUT).await?, out).await
+        let reply = self.inner.members.open(&request, SNAPSHOT_TIMEOUT).await.map_err(|mut error| {
+            if error.leader_name().is_some() {
+                error.reason += "; save the snapshot from a machine that reaches the leader";
+            }
+            error
+        });
+        receive_snapshot(reply?, out).await
     }
 
     /// Writes a snapshot of one member's metadata, which may be stale, to `out`. Returns its size in bytes.

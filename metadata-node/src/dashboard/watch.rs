@@ -3,7 +3,7 @@
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use tokio::sync::{Notify, watch};
@@ -13,11 +13,10 @@ use wmall_proto::network::NetworkStatus;
 use wmall_proto::release::{GATEWAYS, WIDE_AREA};
 use wmall_proto::rpc::{MetadataRequest, Response};
 use wmall_proto::status::ClusterStatus;
-use wmall_transport::Endpoint;
+use wmall_transport::{Endpoint, Members};
 
-use crate::raft::{is_leader, leader, leads_majority};
+use crate::raft::{is_leader, leads_majority};
 use crate::status::StatusSource;
-use crate::types::target;
 
 /// Polling interval while the dashboard is being viewed. `HISTORY` applies otherwise.
 const LIVE: Duration = Duration::from_secs(1);
@@ -42,6 +41,7 @@ pub(super) struct Seen {
 pub(super) struct StatusWatch {
     source: StatusSource,
     endpoint: Endpoint,
+    members: OnceLock<Members>,
     /// The latest status. Subscribers are notified after every poll, even a failed one.
     latest: watch::Sender<Option<Seen>>,
     samples: Mutex<VecDeque<Sample>>,
@@ -58,6 +58,7 @@ impl StatusWatch {
         Self {
             source,
             endpoint,
+            members: OnceLock::new(),
             latest,
             samples,
             traffic: Mutex::default(),
@@ -125,13 +126,21 @@ impl StatusWatch {
         Some(Seen { status, gateways: gateways.into(), network: network.into(), at: Instant::now() })
     }
 
+    /// Calls the leader, through another member if the link to it is broken.
+    async fn ask_leader(&self, request: MetadataRequest) -> Option<Response> {
+        let topology = self.source.state.topology();
+        topology.members.first()?;
+        let members = self.members.get_or_init(|| Members::new(self.endpoint.clone(), &topology.members));
+        members.learn(&topology.members);
+        Some(members.open(&request.into(), LIMIT).await.ok()?.response)
+    }
+
     async fn ask_for_network(&self) -> Option<NetworkStatus> {
         if is_leader(&self.source.raft) {
             return Some(self.source.links.latest());
         }
-        let leader = target(&leader(&self.source.raft)?)?;
-        match self.endpoint.call(&leader, &MetadataRequest::Network.into(), LIMIT).await {
-            Ok(Response::Network(network)) => Some(network),
+        match self.ask_leader(MetadataRequest::Network).await? {
+            Response::Network(network) => Some(network),
             _ => None,
         }
     }
@@ -140,9 +149,8 @@ impl StatusWatch {
         if is_leader(&self.source.raft) {
             return self.source.gateways().ok();
         }
-        let leader = target(&leader(&self.source.raft)?)?;
-        match self.endpoint.call(&leader, &MetadataRequest::Gateways.into(), LIMIT).await {
-            Ok(Response::Gateways(gateways)) => Some(gateways),
+        match self.ask_leader(MetadataRequest::Gateways).await? {
+            Response::Gateways(gateways) => Some(gateways),
             _ => None,
         }
     }
@@ -156,9 +164,8 @@ impl StatusWatch {
             let source = self.source.clone();
             return tokio::task::spawn_blocking(move || source.compute(Instant::now())).await.ok()?.ok();
         }
-        let leader = target(&leader(&self.source.raft)?)?;
-        match self.endpoint.call(&leader, &MetadataRequest::Status.into(), LIMIT).await {
-            Ok(Response::Status(status)) => Some(*status),
+        match self.ask_leader(MetadataRequest::Status).await? {
+            Response::Status(status) => Some(*status),
             _ => None,
         }
     }

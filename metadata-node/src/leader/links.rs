@@ -62,7 +62,7 @@ impl LinkMonitor {
             .collect()
     }
 
-    fn nodes(&self) -> Vec<Target> {
+    pub(crate) fn nodes(&self) -> Vec<Target> {
         let topology = self.state.topology();
         let up = topology
             .nodes

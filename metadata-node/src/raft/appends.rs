@@ -18,7 +18,7 @@ use crate::types::TypeConfig;
 /// How long an append may make no progress.
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// How long after an acknowledgement a follower is reported as following.
-const FOLLOWS_FOR: Duration = Duration::from_millis(1500);
+const FOLLOWS_FOR: Duration = Duration::from_secs(3);
 /// Minimum interval between equal heartbeats to another site.
 const DISTANT_HEARTBEAT: Duration = Duration::from_millis(700);
 
@@ -81,9 +81,13 @@ impl Appends {
         let is_empty = request.entries.is_empty();
         // The next entries would wait a round trip for the response.
         if is_empty && self.follows_at(previous) && self.remote.is_distant() {
-            let is_repeated = |(at, commit): (Instant, _)| {
-                commit == request.leader_commit && at.elapsed() < DISTANT_HEARTBEAT
-            };
+            // A read's confirmation serves as a heartbeat too.
+            let (silence, _) =
+                self.remote.peers.answers().of(&self.remote.member.name, FOLLOWS_FOR, Instant::now());
+            let interval =
+                if silence < DISTANT_HEARTBEAT { 2 * DISTANT_HEARTBEAT } else { DISTANT_HEARTBEAT };
+            let is_repeated =
+                |(at, commit): (Instant, _)| commit == request.leader_commit && at.elapsed() < interval;
             if !self.last_heartbeat.is_some_and(is_repeated) {
                 self.last_heartbeat = Some((Instant::now(), request.leader_commit));
                 self.spawn(heartbeat);

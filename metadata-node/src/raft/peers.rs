@@ -107,6 +107,8 @@ pub struct Peers {
 /// How long a starting member waits for the others to report what they know about it. Running members respond
 /// immediately, and there is no point in waiting for stopped ones.
 const HELLO: Duration = Duration::from_millis(500);
+/// The same for members on other machines. It allows for a lost packet in the handshake with a distant site.
+const REMOTE_HELLO: Duration = Duration::from_secs(2);
 
 impl Peers {
     /// Creates the peer state for the member identified by `born`.
@@ -314,11 +316,13 @@ impl Peers {
     }
 
     /// Checks this member's incarnation and log against what the others know, before it joins Raft. Members
-    /// that do not respond within [`HELLO`] are assumed to be down.
+    /// that do not respond in time are assumed to be down.
     pub(crate) async fn check_self(&self, others: &[(NodeName, Target)]) -> Result<(), NotAMember> {
         let last = self.log.last();
         let voted = self.vote();
-        for (name, known) in hello_all(&self.endpoint, self.born, others, HELLO).await {
+        let is_local = others.iter().all(|(_, target)| target.address.is_loopback());
+        let timeout = if is_local { HELLO } else { REMOTE_HELLO };
+        for (name, known) in hello_all(&self.endpoint, self.born, others, timeout).await {
             let Some(known) = known.1 else { continue };
             check_own_state(self.born, (last, voted), &known, name.as_str())?;
         }

@@ -97,7 +97,11 @@ impl Service {
         let status = self.status.clone();
         let members = status.links.members();
         let stops_member = members.iter().any(|member| nodes.contains(&member.node));
-        let network = status.links.measure(if stops_member { &members } else { &[] }).await;
+        let network = if stops_member {
+            status.links.measure(&status.links.nodes()).await
+        } else {
+            status.links.latest()
+        };
         let walking = move || status.stop_view(nodes.into_iter().collect(), &network, Instant::now());
         tokio::task::spawn_blocking(walking).await.map_err(RpcError::internal)?
     }

@@ -284,7 +284,7 @@ pub const TABLE: &[Promise] = &[
         severity: Severity::Warning,
         promise: "Every metadata node responds to the leader",
         known_by: "no response for more than five seconds; the leader polls three times a second",
-        advice: "start these metadata nodes; all writes stop if a majority is down",
+        advice: "start these metadata nodes, or repair their links; all writes stop if a majority is down",
         broken: |s| {
             let silent = |m: &MemberStatus| m.silent_ms > MEMBER_SILENT_MS;
             members(s, "metadata nodes not responding to the leader", |m| {

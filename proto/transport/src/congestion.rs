@@ -101,8 +101,33 @@ impl Estimate {
     }
 }
 
+/// Sent and lost bytes, whose weight halves every minute.
+#[derive(Clone, Default)]
+struct RecentLoss {
+    sent: f64,
+    lost: f64,
+}
+
+impl RecentLoss {
+    fn add(&mut self, round: Round, took: Duration) {
+        let weight = (-took.as_secs_f64() / 60.0).exp2();
+        self.sent = self.sent * weight + (round.delivered + round.lost) as f64;
+        self.lost = self.lost * weight + round.lost as f64;
+    }
+
+    fn ppm(&self) -> u32 {
+        (1e6 * self.lost / self.sent.max(1.0)) as u32
+    }
+}
+
+/// Returns a connection's recent loss in parts per million, or zero on loopback.
+pub(crate) fn recent_loss_ppm(connection: &quinn::Connection) -> u32 {
+    connection.congestion_state().into_any().downcast::<BoundedCubic>().map_or(0, |state| state.loss.ppm())
+}
+
 #[derive(Clone)]
 struct BoundedCubic {
+    loss: RecentLoss,
     cubic: Cubic,
     estimate: Estimate,
     round: Round,
@@ -127,7 +152,9 @@ impl Controller for BoundedCubic {
         if self.newest_acknowledged >= self.round_started {
             let round =
                 std::mem::replace(&mut self.round, Round { was_idle: app_limited, ..Round::default() });
-            self.estimate.add(round, now.saturating_duration_since(self.round_started));
+            let took = now.saturating_duration_since(self.round_started);
+            self.estimate.add(round, took);
+            self.loss.add(round, took);
             self.round_started = now;
             self.floor = self.estimate.floor();
             self.ceiling = self.estimate.ceiling();
@@ -171,6 +198,7 @@ impl ControllerFactory for Factory {
         let mut config = CubicConfig::default();
         config.initial_window(INITIAL_WINDOW);
         Box::new(BoundedCubic {
+            loss: RecentLoss::default(),
             cubic: Cubic::new(Arc::new(config), now, mtu),
             estimate: Estimate::default(),
             round: Round::default(),
@@ -223,5 +251,16 @@ mod tests {
                 prop_assert!((product..1.5 * product).contains(&(estimate.floor() as f64)));
             }
         }
+    }
+
+    #[test]
+    fn a_good_day_does_not_hide_recent_loss() {
+        let mut loss = RecentLoss::default();
+        for (seconds, lost) in [(86_400, 0), (300, 80)] {
+            for _ in 0..seconds {
+                loss.add(Round { delivered: 1000 - lost, lost, was_idle: true }, Duration::from_secs(1));
+            }
+        }
+        assert!((75_000..=80_000).contains(&loss.ppm()), "{}", loss.ppm());
     }
 }

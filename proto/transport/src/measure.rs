@@ -27,7 +27,8 @@ pub fn path_of(connection: &Connection) -> Path {
     let headers = if connection.remote_address().ip().to_canonical().is_ipv4() { 28 } else { 48 };
     Path {
         round_trip_us: distance(connection).as_micros() as u64,
-        loss_ppm: (stats.lost_packets.saturating_mul(1_000_000) / stats.sent_packets.max(1)) as u32,
+        recent_round_trip_us: stats.rtt.as_micros() as u64,
+        loss_ppm: crate::congestion::recent_loss_ppm(connection),
         mtu: stats.current_mtu.saturating_add(headers),
     }
 }

@@ -115,12 +115,25 @@ class Network:
         self.chain = parse_id(chain_id)
         self._light: LightClient | None = None
         self._preferred = 0
+        self._silent_until: dict[str, float] = {}
+
+    def responsive(self, first: int) -> int:
+        """Returns the first index from `first` on whose validator has not failed to respond in the last 30 s."""
+        count = len(self.validators)
+        for index in range(first, first + count):
+            if self._silent_until.get(self.validators[index % count].address, 0) <= time.monotonic():
+                return index
+        return first
 
     def dial(self, index: int) -> Peer:
         """Fetches a validator's status, and verifies the epochs up to its own."""
         validator, height = self.validators[index % len(self.validators)], self._light.height if self._light else 0
         with untrusted():
-            report = validator.call("status")
+            try:
+                report = validator.call("status")
+            except WmallError:
+                self._silent_until[validator.address] = time.monotonic() + 30
+                raise
             if report["chain"] != self.chain.hex():
                 raise WmallError("bad_config", f"{validator.address} runs another chain, {report['chain']}")
             if self._light is None:

@@ -213,8 +213,8 @@ def execute(network: Network, keys: Sequence[Key], body: Body, timeout: float) -
     """Signs and sends `body` for the first key's account. A second key pays the fee."""
     deadline, home = time.monotonic() + timeout, parse_account(keys[0].address)[0]
     while True:
-        attempt = network.inquire(partial(_prepare, network.chain, keys, body), home)
-        if outcome := _Delivery(attempt).run(network, home, deadline):
+        attempt = network.inquire(partial(_prepare, network.chain, keys, body), network.responsive(home))
+        if outcome := _Delivery(attempt).run(network, network.responsive(home), deadline):
             return outcome
         if time.monotonic() >= deadline:
             raise WmallError("refused", "not executed: other transactions of this account kept taking its nonce")

@@ -104,10 +104,16 @@ const fn poor_if(is_poor: bool) -> Verdict {
 
 /// Warns about a link that is broken, or clearly worse than the install guide requires.
 pub(super) fn evaluate_link(Link { from, to, path }: &Link) -> Check {
-    let is_poor = path.is_none_or(|path| path.round_trip_us > 350_000 || path.loss_ppm > 100_000);
+    let is_poor = path.is_none_or(|path| path.recent_round_trip_us > 400_000 || path.loss_ppm > 100_000);
     let found = path.map_or_else(|| "no connection".into(), |path| path.to_string());
-    let advice =
-        "check that the node is running, and the route and firewalls for UDP; see docs/guides/sites.md";
+    let advice = match path {
+        None => {
+            "check that the node is running, and the route and firewalls for UDP; see docs/guides/sites.md"
+        }
+        Some(_) => {
+            "a link may have up to 300 ms and 2% loss; check the line and its load; see docs/guides/sites.md"
+        }
+    };
     check("link", poor_if(is_poor), format!("{from} to {to}: {found}"), advice)
 }
 

@@ -183,15 +183,19 @@ async fn probe_cluster(context: &Context) -> Option<Result<ClusterFacts, String>
     };
     let looked = async {
         let store = context.connect().await?;
+        let sent_ms = now_ms();
         let status = store.status().await;
+        let received_ms = now_ms();
         store.close().await;
-        Ok::<_, Failure>(status?)
+        let status = status?;
+        let off_ms = sent_ms.saturating_sub(status.now_ms).max(status.now_ms.saturating_sub(received_ms));
+        Ok::<_, Failure>((status, off_ms))
     };
-    let facts = looked.await.map(|status| {
+    let facts = looked.await.map(|(status, off_ms)| {
         let members = status.members.iter().filter_map(|member| member.release.as_ref());
         let releases = status.nodes.iter().filter_map(|node| node.release.as_ref()).chain(members);
         let releases = releases.map(|release| release.version.clone()).collect();
-        ClusterFacts { off_ms: now_ms().abs_diff(status.now_ms), certificate, releases }
+        ClusterFacts { off_ms, certificate, releases }
     });
     Some(facts.map_err(|why| why.reason().to_string()))
 }
