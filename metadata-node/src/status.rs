@@ -20,7 +20,7 @@ use wmall_state::{Counters, Margins, NO_EPOCH, State, UnavailableDisks, slots_an
 
 use crate::leader::{
     Clocks, ClusterClock, Failures, GatewayReports, LinkMonitor, Liveness, Repairer, Space, Volumes,
-    refusing_pools,
+    refusing_groups, refusing_pools,
 };
 use crate::raft::Peers;
 use crate::types::Raft;
@@ -184,7 +184,7 @@ impl StatusSource {
             let is_reached =
                 |node: &NodeInfo| !cuts.contains(&(zone, &node.zone)) && !stopped.contains(&node.name);
             let disks = taking.iter().copied().filter(|disk| topology.node_of(*disk).is_some_and(is_reached));
-            refusing_pools(&topology, &disks.collect()).iter().map(|pool| pool.refusing).sum::<u64>()
+            refusing_groups(&topology, &disks.collect())
         };
         let harmed =
             cuts.iter().find(|(zone, _)| refusing(*zone, stopped) > refusing(*zone, &BTreeSet::new()));
@@ -204,7 +204,7 @@ impl StatusSource {
         let nodes = self.nodes(&topology, &counters, now);
         let taking = self.taking(&nodes);
         let still = taking.difference(&away).copied().collect();
-        let groups = |taking| refusing_pools(&topology, taking).iter().map(|pool| pool.refusing).sum();
+        let groups = |taking| refusing_groups(&topology, taking);
         let silent = self.liveness.silent(&topology, now);
         let mut without = silent.clone();
         without.extend(&away);

@@ -15,7 +15,7 @@ use wmall_state::State;
 use wmall_transport::{Endpoint, Target};
 
 use super::liveness::Liveness;
-use super::writes::refusing_pools;
+use super::writes::refusing_groups;
 use crate::types::Raft;
 
 /// Timeout for a node to call the others.
@@ -127,8 +127,7 @@ impl LinkMonitor {
         let disks = topology.disks.keys().copied();
         let disks_left =
             disks.filter(|disk| topology.node_of(*disk).is_some_and(|node| !zones.contains(&node.zone)));
-        let refusing =
-            |disks| refusing_pools(&topology, &disks).iter().map(|pool| pool.refusing).sum::<u64>();
+        let refusing = |disks| refusing_groups(&topology, &disks);
         2 * members_left <= topology.members.len()
             || refusing(disks_left.collect()) > refusing(topology.disks.keys().copied().collect())
     }

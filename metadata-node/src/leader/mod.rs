@@ -32,4 +32,4 @@ pub(crate) use read_index::Witness;
 pub(crate) use repair::{RepairRules, Repairer};
 pub(crate) use space::Space;
 pub(crate) use volumes::Volumes;
-pub(crate) use writes::refusing_pools;
+pub(crate) use writes::{refusing_groups, refusing_pools};

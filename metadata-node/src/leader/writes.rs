@@ -30,6 +30,11 @@ pub(crate) fn refusing_pools(topology: &Topology, takes: &HashSet<DiskId>) -> Ve
     topology.pools.values().filter_map(of_pool).collect()
 }
 
+/// Returns the number of placement groups that [`refusing_pools`] finds, over all pools.
+pub(crate) fn refusing_groups(topology: &Topology, takes: &HashSet<DiskId>) -> u64 {
+    refusing_pools(topology, takes).iter().map(|pool| pool.refusing).sum()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
