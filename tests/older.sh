@@ -23,10 +23,10 @@ mkdir -p "$out/source"
 git archive "$1" | tar -x --touch -C "$out/source"
 cd "$out/source"
 export AWS_LC_SYS_NO_JITTER_ENTROPY=1 WMALL_COMMIT=$1 CARGO_TARGET_DIR=$out/build CARGO_INCREMENTAL=0
+export CARGO_BUILD_BUILD_DIR=$repository/target
 targets=(-p wmall-cli)
 if [ -z "${PROFILE:-}" ]; then
   # With the current profile, the test build's dependencies are reused. The release's own crates are not optimised.
-  export CARGO_BUILD_BUILD_DIR=$repository/target
   sed -i '/^\[profile/,$d' Cargo.toml
   sed -n '/^\[profile/,$p' "$repository/Cargo.toml" | grep -v '^wmall-' >>Cargo.toml
   sed -n 's/^name = "\(wmall-.*\)"/[profile.ci.package.\1]\nopt-level = 0/p' Cargo.lock >>Cargo.toml

@@ -26,7 +26,7 @@ use crate::raft::Peers;
 use crate::types::Raft;
 
 /// Milliseconds since its last response within which a member counts as running. A running member responds to
-/// the leader three times a second.
+/// the leader at least once a second.
 const ANSWERS_WITHIN_MS: u64 = 2_000;
 
 /// Handles to the components from which the cluster status is computed.

@@ -152,6 +152,16 @@ test("lost responses and false rejections pay once", async (t) => {
   assert.equal(await chain.balance(bob, "TEA"), 2n);
 });
 
+test("an unresponsive home validator is tried once", async (t) => {
+  const { alice, bob } = await customers();
+  const calls = [];
+  const [silent] = await proxies(t, 1, (method) => void calls.push(method));
+  const home = parseAccount(alice.address)[0] % validators.length;
+  const client = new Client(validators.map((address, index) => (index === home ? silent : address)), chainId);
+  await client.execute(alice, { assets: { transfer: { asset: (await chain.asset("TEA")).id, outputs: [[bob, 1n]] } } });
+  assert.deepEqual(calls, ["status"]);
+});
+
 test("unproven outcomes are in doubt", async (t) => {
   const rejection = { result: [{ refused: "no", code: "invalid", retry_after_ms: null }] };
   for (const [code, count, lie] of [["timeout", 2, null], ["unconfirmed", 1, rejection], ["refused", 2, rejection]]) {

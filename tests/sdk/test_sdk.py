@@ -202,6 +202,17 @@ class Online(Case):
         self.fund()
         self.assertEqual(self.chain.balance(self.bob.address, "TEA"), 2)
 
+    def test_an_unresponsive_home_validator_is_tried_once(self):
+        self.fund()
+        calls = []
+        validators = list(VALIDATORS)
+        home = parse_account(self.alice.address)[0] % len(validators)
+        [validators[home]] = self.proxies(1, lambda method, _: calls.append(method))
+        client = Client(validators, CHAIN)
+        action = {"assets": {"transfer": {"asset": self.chain.asset("TEA").id, "outputs": [(self.bob.address, 1)]}}}
+        client.execute(self.alice, action)
+        self.assertEqual(calls, ["status"])
+
     def test_unproven_outcomes_are_in_doubt(self):
         rejection = {"result": [{"refused": "no", "code": "invalid", "retry_after_ms": None}]}
         for code, count, response in (("timeout", 2, None), ("unconfirmed", 1, rejection), ("refused", 2, rejection)):

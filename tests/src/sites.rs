@@ -52,6 +52,8 @@ impl Sites {
             }
         });
         for site in 1..=3 {
+            let config = format!("net/nodes/metadata-{site}/metadata-node.toml");
+            this.append(&config, &format!("[dashboard]\nlisten = '127.0.0.1:808{site}'\n"));
             this.start(&format!("metadata-{site}"));
             this.start(&format!("data-{site}"));
         }

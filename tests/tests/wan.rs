@@ -3,6 +3,7 @@
 use std::io::Write;
 use std::process::Stdio;
 
+use wmall_tests::reader::Reader;
 use wmall_tests::sites::{LIMIT, OFFICE, Sites};
 use wmall_tests::wan::{Quality, at};
 use wmall_tests::{bytes, skip, wait_until};
@@ -85,6 +86,9 @@ fn a_site_works_without_its_link_to_the_leader_and_health_names_the_link() {
     sites.start_chain();
     let [leader, cut, third] = sites.leader_and_followers();
     sites.join(cut, "--role client --name reader --scope files:read", "user init --dir reader");
+    // The least privileged token is enough to see the links.
+    let full_token = std::fs::read(sites.path("token")).unwrap();
+    std::fs::write(sites.path("token"), sites.run(OFFICE, "chain token tokens ops --role visitor")).unwrap();
     sites.wan.cut(&[[leader, cut]]);
     let pair = |role: &str| format!("{role}-{} and {role}-{}", leader.min(cut), leader.max(cut));
     wait_finding(&sites, third, "LINK_BROKEN", &pair("metadata"));
@@ -92,7 +96,12 @@ fn a_site_works_without_its_link_to_the_leader_and_health_names_the_link() {
     assert_writes_and_reads(&sites, cut);
     wait_finding(&sites, cut, "VALIDATOR_LINK_BROKEN", &format!("validator-{cut}"));
     wait_finding(&sites, third, "LINK_BROKEN", &pair("data"));
-    sites.pay(cut);
+    let links = sites.run(cut, "dashboard login");
+    let link = links.lines().find(|link| link.contains(&format!(":808{cut}/"))).unwrap();
+    let dashboard = at(cut, || Reader::sign_in(link));
+    wait_until("the site's dashboard names the link", LIMIT, || {
+        at(cut, || dashboard.get("/").1).contains(&pair("metadata"))
+    });
     let config = wmall_client::ClientConfig::load(&sites.path("net/client.toml")).unwrap().chain.unwrap();
     let network = wmall_client_light::Network::open(&config, LIMIT).unwrap();
     let home =
@@ -109,6 +118,8 @@ fn a_site_works_without_its_link_to_the_leader_and_health_names_the_link() {
     }
     let doctor = sites.json(third, "doctor").to_string();
     assert!(doctor.contains("no connection") && doctor.contains("round trip 6"), "{doctor}");
+    std::fs::write(sites.path("token"), full_token).unwrap();
+    sites.pay(cut);
 
     // A forwarded call has the caller's rights, and not the follower's.
     let reader =

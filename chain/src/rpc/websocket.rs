@@ -1,7 +1,6 @@
 //! Serves JSON-RPC over one WebSocket. Calls run concurrently, and end when the socket closes.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use hyper::upgrade::Upgraded;
@@ -17,6 +16,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_util::compat::{Compat, TokioAsyncReadCompatExt};
 use tokio_util::io::{InspectReader, InspectWriter};
+use wmall_transport::progress;
 
 use super::dispatch::{Dispatcher, MAX_REQUEST, failure};
 
@@ -35,29 +35,24 @@ pub(super) async fn serve(
     dispatcher: Arc<Dispatcher>,
     caller: Extensions,
 ) {
-    let last_active = AtomicU64::new(0);
-    let opened = Instant::now();
     let observe = |bytes: &[u8]| {
         if bytes.len() > PING_BYTES {
-            last_active.store(opened.elapsed().as_secs(), Ordering::Relaxed);
-        }
-    };
-    let deadline = || opened + Duration::from_secs(last_active.load(Ordering::Relaxed)) + SILENCE;
-    let silence = async {
-        while Instant::now() < deadline() {
-            tokio::time::sleep_until(deadline()).await;
+            progress::report();
         }
     };
     let socket = InspectReader::new(InspectWriter::new(TokioIo::new(upgraded), observe), observe);
     let mut builder = handshake.into_builder(BufStream::new(socket).compat());
     builder.set_max_message_size(MAX_REQUEST);
-    let ((sender, receiver), (outgoing, queue)) = (builder.finish(), mpsc::channel(QUEUE));
+    let (sender, receiver) = builder.finish();
+    let (outgoing, queue) = mpsc::channel(QUEUE);
+    let serving = async {
+        tokio::select! {
+            _ = write(sender, queue) => {}
+            () = read(receiver, &outgoing, &dispatcher, &caller) => {}
+        }
+    };
     // An error only ends the connection, which the client notices.
-    tokio::select! {
-        _ = write(sender, queue) => {}
-        () = read(receiver, &outgoing, &dispatcher, &caller) => {}
-        () = silence => {}
-    }
+    let _ = progress::timeout(SILENCE, serving).await;
 }
 
 async fn write(

@@ -4,10 +4,10 @@ use std::ops::RangeInclusive;
 
 use schemars::JsonSchema;
 use serde::Serialize;
-use wmall_chain_api::{ChainApiClient, Hex};
-use wmall_client_light::{ChainError, failed};
+use wmall_chain_api::Hex;
+use wmall_client_light::ChainError;
 use wmall_client_store::Progress;
-use wmall_ledger::{Checkpoint, decode};
+use wmall_ledger::Checkpoint;
 
 use crate::ChainClient;
 
@@ -69,12 +69,8 @@ impl ChainClient {
             sum.blocks += 1;
             progress(sum.blocks);
         }
-        let others = self.network.ask_each(|client| async move {
-            let found = decode(&client.block_proof(last).await.map_err(failed)?.0)?;
-            self.network.verify_block(&client, found, last, &mut None).await
-        });
-        for (address, other) in others.await {
-            if other.is_ok_and(|other| before.is_some_and(|hash| hash != other.block.header.hash())) {
+        for (address, other) in self.network.proven_hashes(last).await {
+            if before.is_some_and(|hash| hash != other) {
                 return Err(ChainError::forked(&format!(
                     "{address} proves a different block at height {last}"
                 )));

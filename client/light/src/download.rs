@@ -4,12 +4,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use jsonrpsee::core::client::Error as CallError;
 use jsonrpsee_ws_client::WsClient;
 use wmall_archive::FinalBlock;
 use wmall_chain_base::Bytes;
 use wmall_ledger::decode;
 use wmall_proto::Address;
+use wmall_rbft::Digest;
 
 use crate::error::{ChainError, failed};
 use crate::network::Network;
@@ -36,6 +38,17 @@ impl Network {
             }
         }
         Err(failed(CallError::RequestTimeout))
+    }
+
+    /// Downloads a block from all validators concurrently, and returns the verified hash that each of them proves.
+    pub async fn proven_hashes(&self, height: u64) -> Vec<(&Address, Digest)> {
+        let hashes = self.validators.iter().map(|validator| async move {
+            let found = decode(&self.download(validator, height).await?.0).ok()?;
+            let client = self.dialer.dial(validator).await.ok()?;
+            let proven = self.verify_block(&client, found, height, &mut None).await.ok()?;
+            Some((validator, proven.block.header.hash()))
+        });
+        join_all(hashes).await.into_iter().flatten().collect()
     }
 
     async fn download(&self, validator: &Address, height: u64) -> Option<Bytes> {

@@ -1,7 +1,7 @@
 //! Thresholds of the health checks. Each is listed in docs/health.md.
 
 /// Milliseconds without a response to the leader after which a metadata node counts as unresponsive. The
-/// leader polls three times a second.
+/// leader polls at least once a second.
 pub const MEMBER_SILENT_MS: u64 = 5_000;
 /// Maximum number of log entries that a metadata node may lag. Beyond this it may need a full snapshot.
 pub const MEMBER_BEHIND: u64 = 2_000;

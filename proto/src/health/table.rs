@@ -283,7 +283,7 @@ pub const TABLE: &[Promise] = &[
         code: "MEMBERS_SILENT",
         severity: Severity::Warning,
         promise: "Every metadata node responds to the leader",
-        known_by: "no response for more than five seconds; the leader polls three times a second",
+        known_by: "no response for more than five seconds; the leader polls at least once a second",
         advice: "start these metadata nodes, or repair their links; all writes stop if a majority is down",
         broken: |s| {
             let silent = |m: &MemberStatus| m.silent_ms > MEMBER_SILENT_MS;

@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use futures_util::{StreamExt, stream};
 use wmall_archive::{ArchiveName, Kind, long_bucket, short_bucket};
 use wmall_chain_api::ChainApiClient;
 use wmall_chain_runtime::Sight;
 use wmall_client::{Client, Source};
 use wmall_dashboard::{Block, Cell, Document};
-use wmall_ledger::{Receipt, Transaction, TransactionId, decode, read_batch};
+use wmall_ledger::{FinalReceipt, Receipt, Transaction, TransactionId, decode, read_batch};
 use wmall_proto::chunk::PieceState;
 use wmall_rbft::{ChainId, Sequence};
 
@@ -23,8 +24,11 @@ use crate::words;
 
 /// Number of a segment's chunks whose disks are listed.
 const CHUNKS: usize = 64;
+/// Number of transactions up to which a page fetches the whole block. A larger one could outlast the page on a slow link.
+const SMALL_BLOCK: usize = 2_000;
 const STORE_TIMEOUT: Duration = Duration::from_secs(5);
 
+type Contents = BTreeMap<TransactionId, (Receipt, Option<Transaction>)>;
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
 /// Finds the sealed or tail segment that has a block, and the disks that hold it.
@@ -98,10 +102,7 @@ async fn in_store(visit: &Visit<'_>, height: u64) -> Vec<Block> {
 }
 
 /// Returns a final block's receipts with their transactions. A token with a restricted role gets none.
-async fn contents(
-    visit: &Visit<'_>,
-    height: u64,
-) -> Option<BTreeMap<TransactionId, (Receipt, Option<Transaction>)>> {
+async fn contents(visit: &Visit<'_>, height: u64) -> Option<Contents> {
     let block = decode::<wmall_archive::FinalBlock>(&visit.rpc.block_proof(height).await.ok()?.0).ok()?.block;
     let all = block.batches.iter().flat_map(|batch| read_batch(&batch.payload).unwrap_or_default());
     let mut all = BTreeMap::from_iter(all.map(|transaction| (transaction.unsigned.id(), transaction)));
@@ -114,10 +115,28 @@ async fn contents(
     )
 }
 
+/// Like [`contents`], for some transactions. Returns `None` if the validator has pruned one from its index.
+async fn some_contents(visit: &Visit<'_>, ids: &[TransactionId]) -> Option<Contents> {
+    let fetch = |id: TransactionId| async move {
+        let view = visit.rpc.transaction(id.into()).await.ok()?;
+        let receipt = decode::<FinalReceipt>(&view.proof?.0).ok()?.receipt;
+        Some((id, (receipt, view.transaction.and_then(|bytes| decode(&bytes.0).ok()))))
+    };
+    let found: Vec<_> = stream::iter(ids.to_vec()).map(fetch).buffered(8).collect().await;
+    found.into_iter().collect()
+}
+
 pub(super) async fn page(visit: &Visit<'_>, height: u64, query: &Params) -> Result<Document> {
     let (block, path) = (visit.rpc.block(Some(height)).await?, format!("/blocks/{height}"));
     let (ids, links) = paged(block.transactions.iter().map(|id| TransactionId(id.0)), &path, query)?;
-    let contents = if ids.is_empty() { None } else { contents(visit, height).await };
+    let contents = match block.transactions.len() {
+        _ if ids.is_empty() => None,
+        ..=SMALL_BLOCK => contents(visit, height).await,
+        _ => match some_contents(visit, &ids).await {
+            None => contents(visit, height).await,
+            found => found,
+        },
+    };
     let rows = ids.into_iter().map(|id| {
         let Some((receipt, transaction)) = contents.as_ref().and_then(|all| all.get(&id)) else {
             return [cells::transaction(id), cells::none()];
