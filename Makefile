@@ -3,7 +3,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help demo build one compat docs record-chains check-rust check-scripts test test-all test-real test-deploy s3-conformance quick check fix audit bench bench-chain soak vectors fuzz dist tools test-tools sdk-tools deploy-tools peers codecs
+.PHONY: help demo build one compat rustdoc docs record-chains check-rust check-scripts test test-all test-real test-deploy s3-conformance quick check fix audit bench bench-chain soak vectors fuzz dist tools test-tools sdk-tools deploy-tools peers codecs
 
 # TLS seeds its random numbers from the operating system. The library's default, CPU jitter, costs every process 70 ms.
 export AWS_LC_SYS_NO_JITTER_ENTROPY := 1
@@ -95,7 +95,7 @@ check: check-rust check-scripts compat ## Check formatting, lints, types, rustdo
 check-rust:
 	$(CARGO) fmt --all --check
 	$(CARGO) clippy $(PROFILE) --workspace --all-targets -- -D warnings
-	@# The links of the crates that `docs` leaves out. With the variables of `cargo clippy`, rustdoc reuses its work.
+	@# The links of the crates that `rustdoc` leaves out. With the variables of `cargo clippy`, rustdoc reuses its work.
 	RUSTC_WORKSPACE_WRAPPER=$$(rustc --print sysroot)/bin/clippy-driver CLIPPY_ARGS=-D__CLIPPY_HACKERY__warnings__CLIPPY_HACKERY__ \
 	  RUSTDOCFLAGS="-D warnings" $(CARGO) doc $(PROFILE) --no-deps -p wmall-cli $(addprefix -p ,$(UNRELEASED))
 
@@ -105,13 +105,17 @@ check-scripts: sdk-tools
 	client/js/node_modules/.bin/tsc --noEmit -p client/js
 	client/js/node_modules/.bin/eslint -c client/js/eslint.config.js client/js tests/sdk tests/compat tests/releases tests/browser/*.mjs
 
-docs: # Check the code without the features for tests. Rustdoc reuses that work, checks its links, and writes JSON.
+rustdoc: # Check the code without the features for tests. Rustdoc reuses that work, checks its links, and writes JSON.
 	$(CARGO) check $(PROFILE) $(RELEASED) --color never 2>&1 | awk '{ print } /^warning: .* generated / { found = 1 } END { exit found }'
 	rm -f target/doc/*.json
 	RUSTDOC=$(CURDIR)/tests/compat/rustdoc.sh RUSTDOCFLAGS="-D warnings" $(CARGO) doc $(PROFILE) $(RELEASED) --lib --no-deps --quiet
 
-compat: docs ## Compare the public Rust API with the last release
+compat: rustdoc ## Compare the public Rust API with the last release
 	python3 -B tests/compat/api.py target/doc tests/releases/$(LAST_DIR)
+
+docs: tools ## Build the manual in target/book, and check its links
+	./tests/cargo.sh build --workspace --bin wmall
+	./docs/build.sh $(BIN)
 
 record-chains: ## Record the ledger's test chains under an unreleased protocol: make record-chains PROTOCOL=4
 	@test -n "$(PROTOCOL)" || { echo "PROTOCOL is not set; usage: make record-chains PROTOCOL=4" >&2; exit 2; }

@@ -114,6 +114,15 @@ pub struct CapacityReport {
 impl CapacityReport {
     /// Ratio that is reported when there is no usable capacity.
     pub const NO_ROOM_PPM: u64 = 1_000_000_000;
+
+    /// Returns the completeness ratio in everyday words, such as `1% full`.
+    pub fn fullness(&self) -> String {
+        if self.ratio_ppm >= Self::NO_ROOM_PPM {
+            "full".into()
+        } else {
+            format!("{}% full", (self.ratio_ppm + 5_000) / 10_000)
+        }
+    }
 }
 
 /// Forecast of when the completeness ratio reaches a threshold, if past growth continues.

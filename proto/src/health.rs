@@ -88,6 +88,11 @@ pub fn health(status: &ClusterStatus) -> Vec<Finding> {
 /// The codes of the findings that mean a chain produces no blocks, the most serious first.
 pub const CHAIN_HALTS: [&str; 3] = ["CHAIN_FORKED", "CHAIN_STOPPED", "CHAIN_WAITS"];
 
+/// Returns the finding that best explains why the chain produces no blocks, if any does.
+pub fn chain_halt(findings: &[Finding]) -> Option<&Finding> {
+    CHAIN_HALTS.iter().find_map(|code| findings.iter().find(|finding| finding.code == *code))
+}
+
 /// Replaces the advice of `DELETION_HELD` while a chain's archive may depend on data that the restored
 /// metadata does not list.
 pub fn keep_deletion_held(findings: &mut [Finding]) {

@@ -32,6 +32,7 @@ pub mod ids;
 pub mod job;
 pub mod join;
 pub mod layout;
+pub mod marks;
 pub mod names;
 pub mod network;
 pub mod node_or_disk;

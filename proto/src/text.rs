@@ -25,6 +25,11 @@ pub fn hex_digits(text: &str) -> &str {
     text.strip_prefix("0x").or_else(|| text.strip_prefix("0X")).unwrap_or(text)
 }
 
+/// Trims a text and each of its lines, and ends every line with a line feed.
+pub fn trim_lines(text: &str) -> String {
+    text.trim().lines().flat_map(|line| line.split('\r')).flat_map(|line| [line.trim(), "\n"]).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

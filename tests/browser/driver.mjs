@@ -84,11 +84,16 @@ export class User {
 
   /** Reloads a page until it has a text. */
   async awaits(path, text) {
-    for (const end = Date.now() + 120_000; Date.now() < end; await this.page.waitForTimeout(500)) {
+    await this.until(async () => {
       await this.open(path);
-      if ((await this.page.textContent("main")).includes(text)) return;
-    }
+      return (await this.page.textContent("main")).includes(text);
+    });
     await this.sees(text);
+  }
+
+  /** Waits up to two minutes for a condition. */
+  async until(holds) {
+    for (const end = Date.now() + 120_000; !(await holds()) && Date.now() < end; ) await this.page.waitForTimeout(500);
   }
 
   /** Follows the link to a form, and checks that the review of these values has this summary and a fee. */

@@ -21,7 +21,7 @@ async function trade(shop) {
   await shop.submit("Review");
   await shop.confirm();
   const hasAccrued = () => Number(JSON.parse(wmall("equity", "earnings", keyOf("merchant-1"), "-o", "json")).dividends) > 1000;
-  for (const end = Date.now() + 120_000; !hasAccrued() && Date.now() < end; ) await shop.page.waitForTimeout(500);
+  await shop.until(hasAccrued);
   await shop.act("/equity", "Claim dividends", {}, "Claim dividends");
 }
 
@@ -31,7 +31,7 @@ async function govern(shop, markup) {
   wmall("gov", "ready", ...node, "--member", addressOf("merchant-1"), "--out", `${net}/statement`);
   const file = { name: "statement", mimeType: "application/octet-stream", buffer: readFileSync(`${net}/statement`) };
   await shop.awaits("/association", "Stand for election");
-  await shop.act("/association", "Stand for election", { file }, "candidacy");
+  await shop.act("/association", "Stand for election", { file }, "Stand for election with");
   await shop.act("/association", "Lock WMALL", { amount: "250000" }, "Set the locked amount");
   await shop.act("/association", "Elect", { c1: addressOf("merchant-1") }, "Vote for Tea House");
   await shop.act("/proposals", "Propose", { title: markup, text: `One\n${markup}` }, markup);

@@ -152,6 +152,16 @@ test("lost responses and false rejections pay once", async (t) => {
   assert.equal(await chain.balance(bob, "TEA"), 2n);
 });
 
+test("a replacement key signs for the account", async () => {
+  const { alice, bob } = await customers();
+  const key = Key.generate();
+  await chain.execute(alice, { keys: { keys: [key.public], threshold: 1 } });
+  const signer = key.forAccount(alice.address);
+  await chain.transfer(signer, bob, "TEA", 1n, { sponsor: key });
+  await assert.rejects(chain.transfer(signer, bob, "TEA", 100n), { resultName: "insufficient_balance" });
+  assert.equal(await chain.balance(alice.address, "TEA"), 99n);
+});
+
 test("an unresponsive home validator is tried once", async (t) => {
   const { alice, bob } = await customers();
   const calls = [];

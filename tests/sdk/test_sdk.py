@@ -202,6 +202,16 @@ class Online(Case):
         self.fund()
         self.assertEqual(self.chain.balance(self.bob.address, "TEA"), 2)
 
+    def test_a_replacement_key_signs_for_the_account(self):
+        self.fund()
+        new = Key.generate()
+        self.chain.execute(self.alice, {"keys": {"keys": [new.public], "threshold": 1}})
+        signer = new.for_account(self.alice.address)
+        self.chain.transfer(signer, self.bob.address, "TEA", 1, sponsor=new)
+        error = self.fails("no_effect", self.chain.transfer, signer, self.bob.address, "TEA", 100)
+        self.assertEqual(error.result_name, "insufficient_balance")
+        self.assertEqual(self.chain.balance(self.alice.address, "TEA"), 99)
+
     def test_an_unresponsive_home_validator_is_tried_once(self):
         self.fund()
         calls = []

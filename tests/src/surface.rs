@@ -53,16 +53,23 @@ fn add_command(path: &[&str], global: &Lines, lines: &mut Lines) {
     lines.insert(name);
 }
 
-/// Adds every field, type and enumerated value that a JSON schema allows.
-fn add_schema(document: &Value, schema: &Value, path: &str, lines: &mut Lines) {
-    if let Some(target) = schema["$ref"].as_str() {
-        add_schema(document, document.pointer(&target[1..]).unwrap(), path, lines);
+/// Adds every field, type and enumerated value that a JSON schema allows. `within` has the references that lead here,
+/// because a schema can be recursive.
+fn add_schema(document: &Value, schema: &Value, path: &str, within: &[&str], lines: &mut Lines) {
+    if let Some(target) = schema["$ref"].as_str().filter(|target| !within.contains(target)) {
+        add_schema(
+            document,
+            document.pointer(&target[1..]).unwrap(),
+            path,
+            &[within, &[target]].concat(),
+            lines,
+        );
     }
     let list = |key: &str| schema[key].as_array().into_iter().flatten();
     ["anyOf", "oneOf", "allOf"]
         .into_iter()
         .flat_map(list)
-        .for_each(|case| add_schema(document, case, path, lines));
+        .for_each(|case| add_schema(document, case, path, within, lines));
     let types = list("type").chain([&schema["type"]]).filter_map(Value::as_str);
     lines.extend(
         types
@@ -71,12 +78,12 @@ fn add_schema(document: &Value, schema: &Value, path: &str, lines: &mut Lines) {
     );
     lines.extend(list("enum").chain(schema.get("const")).map(|value| format!("{path} = {value}")));
     for (field, schema) in schema["properties"].as_object().into_iter().flatten() {
-        add_schema(document, schema, &format!("{path}.{field}"), lines);
+        add_schema(document, schema, &format!("{path}.{field}"), within, lines);
     }
     for item in
         list("prefixItems").chain(["items", "additionalProperties"].iter().filter_map(|key| schema.get(key)))
     {
-        add_schema(document, item, &format!("{path}[]"), lines);
+        add_schema(document, item, &format!("{path}[]"), within, lines);
     }
 }
 
@@ -89,9 +96,9 @@ fn add_rpc(cluster: &Cluster, lines: &mut Lines) {
         let name = format!("rpc {}", method["name"].as_str().unwrap());
         for (position, parameter) in method["params"].as_array().unwrap().iter().enumerate() {
             let path = format!("{name} {position} {}", parameter["name"].as_str().unwrap());
-            add_schema(&document, &parameter["schema"], &path, lines);
+            add_schema(&document, &parameter["schema"], &path, &[], lines);
         }
-        add_schema(&document, &method["result"]["schema"], &format!("{name} result"), lines);
+        add_schema(&document, &method["result"]["schema"], &format!("{name} result"), &[], lines);
         lines.insert(name);
     }
 }
@@ -103,7 +110,7 @@ pub fn surface(cluster: &Cluster) -> Lines {
     let document: Value =
         stdout(&["schemas"]).map_or(Value::Null, |text| serde_json::from_str(&text).unwrap());
     for (command, schema) in document["properties"].as_object().into_iter().flatten() {
-        add_schema(&document, schema, &format!("json {command} "), &mut lines);
+        add_schema(&document, schema, &format!("json {command} "), &[], &mut lines);
     }
     add_rpc(cluster, &mut lines);
     for node in cluster.nodes() {

@@ -10,6 +10,7 @@ mod full_disk;
 mod load;
 mod mall;
 mod payments;
+mod planner;
 pub(crate) mod points;
 mod privacy;
 mod protocol;

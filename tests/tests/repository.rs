@@ -12,7 +12,8 @@ const EDGES: &[(&str, &[&str])] = &[
     ("wmall-manifest", &["wmall-proto"]),
     ("wmall-kv", &[]),
     ("wmall-placement", &["wmall-proto"]),
-    ("wmall-dashboard", &["wmall-proto"]),
+    ("wmall-pages", &[]),
+    ("wmall-dashboard", &["wmall-proto", "wmall-pages"]),
     ("wmall-state", &["wmall-proto", "wmall-kv", "wmall-manifest", "wmall-placement"]),
     ("wmall-rbft", &[]),
     ("wmall-ledger", &["wmall-rbft"]),
@@ -131,7 +132,7 @@ const EDGES: &[(&str, &[&str])] = &[
             "wmall-chain-api",
             "wmall-chain-runtime",
             "wmall-client",
-            "wmall-dashboard",
+            "wmall-pages",
             "wmall-ledger",
             "wmall-proto",
             "wmall-rbft",
@@ -152,6 +153,7 @@ const PURE: &[&str] = &[
     "wmall-manifest",
     "wmall-placement",
     "wmall-dashboard",
+    "wmall-pages",
     "wmall-state",
     "wmall-rbft",
     "wmall-ledger",
@@ -309,6 +311,14 @@ fn no_modules_import_each_other() {
         let graph = imports::graph(&std::path::Path::new(manifest).with_file_name("src"));
         assert_eq!(imports::circles(&graph), [], "{name}");
     }
+}
+
+#[test]
+fn the_ledgers_framework_imports_no_module() {
+    let mut graph = imports::graph(&repository().join("chain/runtime/src"));
+    graph.retain(|file, _| file.starts_with("framework"));
+    assert!(graph.contains_key("framework::registry"));
+    assert!(graph.values().flatten().all(|imported| imported.starts_with("framework")), "{graph:?}");
 }
 
 /// Every Rust file that a document or comment names must exist.

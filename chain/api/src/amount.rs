@@ -1,5 +1,7 @@
 //! Amounts as people write them, with an asset's decimals.
 
+pub use wmall_chain_runtime::show_amount;
+
 /// Converts an amount such as `2.50` to units. The error is a message for the user.
 pub fn parse_amount(text: &str, decimals: u8) -> Result<u64, String> {
     let (whole, fraction) = text.trim().split_once('.').unwrap_or((text.trim(), ""));
@@ -19,11 +21,4 @@ pub fn parse_amount(text: &str, decimals: u8) -> Result<u64, String> {
         }
     };
     Err(why)
-}
-
-/// Formats units with all of an asset's decimals.
-pub fn show_amount(units: u64, decimals: u8) -> String {
-    let digits = format!("{units:0>width$}", width = usize::from(decimals) + 1);
-    let (whole, fraction) = digits.split_at(digits.len() - usize::from(decimals));
-    if decimals == 0 { digits } else { format!("{whole}.{fraction}") }
 }

@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use wmall_chain_base::Hex;
-use wmall_chain_runtime::{decode_act, decode_event, describe, explain};
+use wmall_chain_runtime::{Message, decode_act, decode_event, describe, description, explain, result_code};
 use wmall_ledger::json::Decimal;
 use wmall_ledger::{Event, Receipt, Transaction};
 
@@ -43,6 +43,9 @@ pub struct DecodedTransaction {
     pub action: Value,
     /// The action in words.
     pub summary: String,
+    /// The action as a sentence in parts. Absent in older releases.
+    #[serde(default)]
+    pub description: Option<Message>,
 }
 
 /// A decoded receipt.
@@ -53,6 +56,9 @@ pub struct DecodedReceipt {
     pub id: Hex,
     /// Result code: 0 for success.
     pub code: u16,
+    /// The name of a nonzero result code. Absent in older releases.
+    #[serde(default)]
+    pub name: Option<String>,
     /// Meaning of the code, if it is not 0.
     pub reason: Option<String>,
     /// Fee paid, in the smallest unit of the fee asset.
@@ -78,11 +84,12 @@ impl DecodedView {
     /// Decodes a receipt, and its transaction if it has one.
     pub fn new(transaction: Option<&Transaction>, receipt: &Receipt) -> Self {
         let Receipt { id, code, fee, .. } = *receipt;
-        let (reason, events) =
-            ((code != 0).then(|| explain(code)), receipt.events.iter().map(Into::into).collect());
+        let name = (code != 0).then(|| result_code(code).name.into());
+        let reason = (code != 0).then(|| explain(code));
+        let events = receipt.events.iter().map(Into::into).collect();
         Self {
             transaction: transaction.map(Into::into),
-            receipt: DecodedReceipt { id: id.into(), code, reason, fee, events },
+            receipt: DecodedReceipt { id: id.into(), code, name, reason, fee, events },
         }
     }
 }
@@ -101,6 +108,7 @@ impl From<&Transaction> for DecodedTransaction {
             module: module.map(Into::into),
             action: action.unwrap_or_default(),
             summary: describe(&unsigned.body),
+            description: Some(description(&unsigned.body, None).sentence),
         }
     }
 }

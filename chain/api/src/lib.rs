@@ -25,8 +25,8 @@ pub use rpc::ChainApiClient;
 pub use rpc::ChainApiServer;
 pub use views::{
     AccountView, BlockView, EntryView, EstimateView, HistoryView, HoldingView, LookupView,
-    ModuleParameterView, PlaceView, ProofView, RefusalCode, ReportView, SimulationView, Stage, Subject,
-    Submitted, TransactionState, TransactionView, ValidatorsView,
+    ModuleParameterView, PlaceView, PreviewView, ProofView, RefusalCode, ReportView, SimulationView, Stage,
+    Subject, Submitted, TransactionState, TransactionView, ValidatorsView,
 };
 pub use wmall_chain_base::{
     AddressSecret, ApiCode, ArchiveEntry, ArchiveRuleEntry, ArchiveView, AssetEntry, BalanceEntry, Bytes,

@@ -11,7 +11,8 @@ use crate::activity::{ActivityFilter, ActivityView, Feed};
 use crate::decoded::DecodedView;
 use crate::views::{
     AccountView, BlockView, EntryView, EstimateView, HistoryView, LookupView, ModuleParameterView, PlaceView,
-    ProofView, ReportView, SimulationView, Stage, Subject, Submitted, TransactionView, ValidatorsView,
+    PreviewView, ProofView, ReportView, SimulationView, Stage, Subject, Submitted, TransactionView,
+    ValidatorsView,
 };
 
 /// A parameter's descriptor, and its value in the example.
@@ -112,6 +113,8 @@ fn add_transaction_methods(all: &mut Document, id: &Parameter) {
     all.method::<EstimateView>("estimate", &[&draft], &[OutOfBounds], summary);
     let summary = "Like `chain_estimate`, and adds a human-readable reason for a failure.";
     all.method::<SimulationView>("simulate", &[&draft], &[OutOfBounds], summary);
+    let summary = "Like `chain_simulate`, and adds the name, hint and data of a failure.";
+    all.method::<PreviewView>("preview", &[&draft], &[OutOfBounds], summary);
 }
 
 fn add_state_methods(all: &mut Document, id: &Parameter) {

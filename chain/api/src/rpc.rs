@@ -11,7 +11,8 @@ use crate::activity::{ActivityFilter, ActivityView, Feed};
 use crate::decoded::DecodedView;
 use crate::views::{
     AccountView, BlockView, EntryView, EstimateView, HistoryView, LookupView, ModuleParameterView, PlaceView,
-    ProofView, ReportView, SimulationView, Stage, Subject, Submitted, TransactionView, ValidatorsView,
+    PreviewView, ProofView, ReportView, SimulationView, Stage, Subject, Submitted, TransactionView,
+    ValidatorsView,
 };
 
 /// The default response of methods that were added after the trait was first released.
@@ -71,6 +72,12 @@ pub trait ChainApi {
     /// as result code 1.
     #[method(name = "simulate")]
     async fn simulate(&self, transaction: Bytes) -> RpcResult<SimulationView> {
+        Err(unsupported(transaction))
+    }
+
+    /// Like `simulate`, and adds the name, hint and data of a failure.
+    #[method(name = "preview")]
+    async fn preview(&self, transaction: Bytes) -> RpcResult<PreviewView> {
         Err(unsupported(transaction))
     }
 

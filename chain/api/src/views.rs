@@ -3,6 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use wmall_chain_base::{Bytes, Hex, SeatView};
+use wmall_chain_runtime::{Message, result_code};
 use wmall_ledger::json::{Decimal, MaybeDecimal};
 
 use crate::decoded::DecodedView;
@@ -139,6 +140,30 @@ pub struct SimulationView {
     pub code: u16,
     /// Human-readable reason why the transaction would fail.
     pub reason: Option<String>,
+}
+
+/// A simulation whose failure programs can act on.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct PreviewView {
+    /// The fee and the result.
+    #[serde(flatten)]
+    pub simulation: SimulationView,
+    /// The name of a nonzero result code.
+    pub name: Option<String>,
+    /// What to try after a failure.
+    pub hint: Option<String>,
+    /// The failure with its data, such as the balance and the amount that is needed. Most failures have none.
+    pub details: Option<Message>,
+}
+
+impl PreviewView {
+    /// Adds the name and the hint of the result code.
+    pub fn new(simulation: SimulationView, details: Option<Message>) -> Self {
+        let failure = (simulation.code != 0).then(|| result_code(simulation.code));
+        let (name, hint) = failure.map(|result| (result.name.into(), result.hint.into())).unzip();
+        Self { details: details.filter(|_| name.is_some()), simulation, name, hint }
+    }
 }
 
 /// A module parameter and its value.

@@ -31,9 +31,12 @@ pub(crate) fn random_bytes() -> std::io::Result<[u8; 32]> {
     Ok(bytes)
 }
 
-/// An Ed25519 secret key.
+/// An Ed25519 secret key, and the account for which it signs.
 #[derive(Clone)]
-pub struct KeyFile(SigningKey);
+pub struct KeyFile {
+    key: SigningKey,
+    account: Option<AccountId>,
+}
 
 impl KeyFile {
     /// Generates a random key.
@@ -53,44 +56,56 @@ impl KeyFile {
             ));
         }
         let text = read_key(path)?;
+        if text.starts_with("-----BEGIN ENCRYPTED PRIVATE KEY-----") {
+            let why = "this key is encrypted, as in a wallet's keystore; `wmall chain key import FILE OUT` writes a key file \
+                       for it, and `wmall wallet open --keystore FILE` opens it";
+            return Err(malformed(path, why));
+        }
         let mut lines = text.lines();
         let seed = match (lines.next(), lines.next()) {
             (Some(HEAD), Some(hex)) => hex.parse().ok(),
             _ => None,
         };
-        seed.map(|Hex(seed)| Self(SigningKey::from(seed)))
+        seed.map(|Hex(seed)| Self::of_seed(seed))
             .ok_or_else(|| malformed(path, "not a key file; `wmall chain key new` creates one"))
     }
 
     /// Writes the key to a new file with mode 0600. Fails if the file exists.
     pub fn save(&self, path: &Path) -> Result<(), FileError> {
-        let text = format!("{HEAD}\n{}\n", HEXLOWER_PERMISSIVE.encode(self.0.as_ref()));
+        let text = format!("{HEAD}\n{}\n", HEXLOWER_PERMISSIVE.encode(self.key.as_ref()));
         write_new(path, &text, 0o600)
     }
 
     /// Returns the key with these 32 secret bytes.
     pub fn of_seed(seed: [u8; 32]) -> Self {
-        Self(SigningKey::from(seed))
+        Self { key: SigningKey::from(seed), account: None }
     }
 
     /// Returns the 32 secret bytes.
     pub fn seed(&self) -> [u8; 32] {
-        self.0.into()
+        self.key.into()
     }
 
     /// Returns the public key.
     pub fn public(&self) -> PublicKey {
-        VerificationKey::from(&self.0).into()
+        VerificationKey::from(&self.key).into()
     }
 
-    /// Returns the id of the account derived from this key.
+    /// Returns the account for which the key signs: that of [`Self::for_account`], or else the one derived from the key.
     pub fn account(&self) -> AccountId {
-        AccountId::of(&self.public())
+        self.account.unwrap_or_else(|| AccountId::of(&self.public()))
+    }
+
+    /// Returns the key as a signer of an account that has it as a replacement, or among several keys. Every call that
+    /// takes the result acts for that account. [`Self::save`] stores only the key.
+    #[must_use]
+    pub fn for_account(&self, account: AccountId) -> Self {
+        Self { key: self.key, account: Some(account) }
     }
 
     /// Returns a signer that uses this key.
     pub fn signer(&self) -> Ed25519Signer {
-        Ed25519Signer(self.0)
+        Ed25519Signer(self.key)
     }
 
     /// Signs a transaction as its only signer.

@@ -97,7 +97,7 @@ pub fn execute_with(
     state.keep();
     let rules = Rules::of(&state)?;
     let proofs = Proofs::verified((runtime, rules.protocol), &block.transactions, verify);
-    let mut execution = Execution { runtime, block, rules, work: 0, proofs, reason: None };
+    let mut execution = Execution { runtime, block, rules, work: 0, proofs, reason: None, details: None };
     let scheduled = execution.run_due(&mut state);
     let (mut outcomes, mut fees) = (Vec::with_capacity(block.transactions.len()), 0u64);
     for transaction in &block.transactions {
@@ -155,6 +155,7 @@ struct Execution<'a> {
     proofs: Proofs,
     /// The human-readable cause if the last transaction failed or was skipped.
     reason: Option<String>,
+    details: Option<Vec<u8>>,
 }
 
 impl Execution<'_> {
@@ -174,7 +175,9 @@ impl Execution<'_> {
         };
         let ran = Call { module, protocol, authority, parameters, serve: Some(&serve), block, origin }
             .run(state, run);
-        (self.work, self.reason) = (self.work.saturating_add(ran.work), ran.reason);
+        self.work = self.work.saturating_add(ran.work);
+        self.reason = ran.reason;
+        self.details = ran.details;
         ran.result
     }
 
@@ -392,6 +395,8 @@ pub struct Simulated {
     pub outcome: Result<Receipt, Skipped>,
     /// Details of a failure that its code does not convey, such as the missing amount.
     pub reason: Option<String>,
+    /// See [`Context::attach_details`](crate::Context::attach_details).
+    pub details: Option<Vec<u8>>,
 }
 
 /// Like [`estimate`], but also explains a failure.
@@ -425,9 +430,10 @@ pub fn simulate(
         work: 0,
         proofs: Proofs::assumed(),
         reason: None,
+        details: None,
     };
     let outcome = execution.run(&mut state, &transaction, transaction.unsigned.id());
-    state.finish().map(|_| Simulated { outcome, reason: execution.reason })
+    state.finish().map(|_| Simulated { outcome, reason: execution.reason, details: execution.details })
 }
 
 /// Activates the validators, parameters and protocol version of `epoch`, unless the state is already in that epoch.

@@ -41,6 +41,24 @@ pub enum Fault {
 }
 
 impl Fault {
+    /// Returns the name that programs match on, and what to try.
+    pub fn name_and_hint(self) -> (&'static str, &'static str) {
+        match self {
+            Self::OutOfWork => ("out_of_work", "send several smaller transactions"),
+            Self::Forbidden => ("forbidden", "check that every account that pays has signed"),
+            Self::ReservedAccount => ("reserved_account", "check the recipient's address"),
+            Self::Frozen => ("frozen", "ask the asset's issuer to lift the freeze"),
+            Self::AboveCap => ("above_cap", "issue less; `wmall asset show` shows the supply and the cap"),
+            Self::NotPermitted => {
+                ("not_permitted", "add a sponsor that has a permit, or ask the council for one")
+            }
+            Self::UnknownHold => ("unknown_hold", "check the hold's number"),
+            Self::BadSymbol => ("bad_symbol", "choose another symbol"),
+            Self::SymbolTaken => ("symbol_taken", "choose another symbol"),
+            Self::BadProof => ("bad_proof", "create the transaction again, and do not change it afterwards"),
+        }
+    }
+
     /// Every fault of this release.
     pub const ALL: &[Self] = &[
         Self::OutOfWork,

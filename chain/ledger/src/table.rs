@@ -47,4 +47,16 @@ impl<K: TableKey, V: Encode + Decode<()>> Table<K, V> {
     pub fn key(&self, key: &K) -> Key {
         keys::in_table(self.module, self.name, &key.suffix())
     }
+
+    /// Whether a state key lies in this table.
+    pub fn contains(&self, key: &Key) -> bool {
+        keys::in_table(self.module, self.name, &[0; 16]).first_chunk::<16>() == key.first_chunk()
+    }
+}
+
+impl<V: Encode + Decode<()>> Table<Position, V> {
+    /// Returns the position that a state key stands for, if it lies in this table.
+    pub fn position_of(&self, key: &Key) -> Option<Position> {
+        key.last_chunk().filter(|_| self.contains(key)).map(|suffix| Position(u128::from_be_bytes(*suffix)))
+    }
 }

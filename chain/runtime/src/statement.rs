@@ -16,7 +16,7 @@ use wmall_ledger::{
 use wmall_rbft::Time;
 
 use crate::assets::{Act, Assets, scheduled};
-use crate::module::Module;
+use crate::framework::module::Module;
 
 /// A receipt from an account's history.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -79,7 +79,8 @@ impl Statement {
     /// Starts a statement from `first`, the account's holding at genesis. `fees` is the asset in which fees
     /// are paid.
     pub fn new(account: AccountId, fees: AssetId, first: Holding) -> Self {
-        let (changes, waiting) = (Vec::new(), BTreeMap::new());
+        let changes = Vec::new();
+        let waiting = BTreeMap::new();
         Self { account, fees, holding: first, changes, waiting, scheduled: 0 }
     }
 
@@ -92,7 +93,8 @@ impl Statement {
         (code, fee): (u16, u64),
     ) -> Result<(), BadStatement> {
         self.credit_due_transfers(time)?;
-        let (unsigned, by) = (&transaction.unsigned, transaction.unsigned.id());
+        let unsigned = &transaction.unsigned;
+        let by = transaction.unsigned.id();
         if code == 0 && unsigned.body.module == Assets::NUMBER {
             let act = decode::<Act>(&unsigned.body.payload).map_err(|_| BadStatement::Balance(by))?;
             self.add_act((by, time), unsigned.sender, act)?;
@@ -125,7 +127,7 @@ impl Statement {
                     // Another account may have scheduled a shared action, and its transaction is not visible to this one.
                     let by = receipt
                         .scheduled_by()
-                        .filter(|_| !crate::access::is_shared(&receipt))
+                        .filter(|_| !crate::framework::access::is_shared(&receipt))
                         .unwrap_or(receipt.id);
                     receipt.ledger_events().try_for_each(|event| self.add_event((by, time), event))?;
                 }

@@ -17,13 +17,13 @@ use crate::keys::SetKeys;
 use crate::records::{MAX_DATA, Record};
 use crate::{Code, Modules, Sections};
 
-mod business;
 mod channels;
 mod confinement;
 mod council;
 mod credentials;
 mod golden;
 mod light;
+mod loyalty;
 mod private;
 mod protocol_2;
 mod recorded;
@@ -192,7 +192,7 @@ fn transfer(to: u8, units: u64) -> Body {
 }
 
 #[test]
-fn each_failure_has_its_own_result() {
+fn each_failure_has_its_own_result_code() {
     let mut chain = Chain::free();
     let done = Ok((0, 0));
     let code = |code: Code| Ok((code as u16, 0));
@@ -251,7 +251,7 @@ fn each_failure_has_its_own_result() {
 }
 
 #[test]
-fn scheduled_units_come_with_the_first_block_of_their_time() {
+fn scheduled_transfer_executes_in_the_first_block_after_its_time() {
     let mut chain = Chain::new(FeeRule { asset: POINTS, base: 0, per_byte: 0, per_leaf: 1 });
     let at = |chain: &Chain, blocks: u64| chain.now + chain.sequence + blocks;
     let later = |units, at_ms| Act::Schedule { asset: POINTS, to: account(2), units, at_ms }.body();
@@ -282,7 +282,7 @@ fn scheduled_units_come_with_the_first_block_of_their_time() {
 }
 
 #[test]
-fn an_estimate_is_what_a_transaction_then_costs() {
+fn estimated_fee_equals_charged_fee() {
     let mut chain = Chain::new(FeeRule { asset: POINTS, base: 0, per_byte: 1, per_leaf: 20 });
     for (nonce, body) in (0..).zip([transfer(11, 5), transfer(11, 5), transfer(2, 5000)]) {
         let mut draft = signed(chain.act(1, nonce + 7, body.clone()), &[1]);
@@ -372,7 +372,7 @@ fn invalid_transactions_fail_stateless_checks() {
 }
 
 #[test]
-fn a_proof_is_of_one_account_in_one_state_and_shows_all_of_it() {
+fn account_proof_is_complete_and_bound_to_its_state() {
     let mut chain = Chain::free();
     for nonce in 0..5 {
         let create = Act::Create { name: format!("voucher {nonce}"), decimals: 0 }.body();
@@ -381,7 +381,8 @@ fn a_proof_is_of_one_account_in_one_state_and_shows_all_of_it() {
         let issue = Unsigned { lane: 1, ..chain.act(1, nonce, issue) };
         chain.one(signed(issue, &[1])).unwrap();
     }
-    let (pairs, root): (Vec<_>, _) = (chain.state.clone().into_iter().collect(), state_root(&chain.state));
+    let pairs: Vec<_> = chain.state.clone().into_iter().collect();
+    let root = state_root(&chain.state);
     let proof = prove(&pairs, &account(2));
     let (_, holdings) = proof.verify(&root, &account(2)).unwrap();
     let found: Vec<_> = holdings.iter().map(|h| (h.asset.0, h.balance)).collect();
@@ -471,7 +472,8 @@ proptest! {
             prop_assert_eq!(root_by_pages(&mut pages, &done.writes), state_root(&chain.state));
         }
         for (who, units) in model {
-            let (pairs, id) = (Vec::from_iter(chain.state.clone()), account(who));
+            let pairs = Vec::from_iter(chain.state.clone());
+let id = account(who);
             let (_, holdings) = prove(&pairs, &id).verify(&state_root(&chain.state), &id).unwrap();
             prop_assert_eq!(AccountProof::balance(&holdings, POINTS), units);
         }
@@ -480,7 +482,7 @@ proptest! {
 
 /// Otherwise a transaction could be admitted and then skipped, taking up block space without paying.
 #[test]
-fn the_check_on_arrival_asks_the_fee_that_a_block_asks() {
+fn admission_and_execution_require_the_same_fee() {
     let mut chain = Chain::new(FeeRule { base: 1, per_leaf: 10, ..FeeRule::FREE });
     let unsigned = Unsigned { max_fee: 10, fee_payer: Some(account(1)), ..chain.act(11, 0, transfer(2, 5)) };
     let transaction = signed(unsigned, &[1, 11]);

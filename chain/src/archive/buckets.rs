@@ -242,7 +242,7 @@ impl Buckets {
         name: &ArchiveName,
         content: &mut R,
     ) -> Result<StoredFile, ArchiveError> {
-        let (from, mut object) = (content, name.object()?);
+        let mut object = name.object()?;
         let has_blocks = matches!(name.kind, Kind::Segment | Kind::Tail);
         for _ in 0..TRIES {
             let put = with_progress_timeout(async |progress| {
@@ -259,7 +259,7 @@ impl Buckets {
                     })),
                     ..PutOptions::default()
                 };
-                self.store.put_seekable(from, &options).await
+                self.store.put_seekable(content, &options).await
             });
             match put.await {
                 Err(ArchiveError::Store(error)) if error.code() == ErrorCode::PreconditionFailed => {}
@@ -275,7 +275,7 @@ impl Buckets {
             if let Some(placed) = self.find_in(bucket, name).await? {
                 return Ok(placed);
             }
-            from.rewind().await?;
+            content.rewind().await?;
             object = name.object_with(u64::from_le_bytes(wmall_runtime::random::bytes()))?;
         }
         Err(ArchiveError::NotProven(format!(

@@ -52,6 +52,12 @@ impl ArchiveReader {
         }
     }
 
+    async fn buckets(&self) -> Result<&Buckets, ArchiveError> {
+        self.buckets
+            .get_or_try_init(|| Buckets::open_for(&self.store, &self.chain, self.key_records.clone()))
+            .await
+    }
+
     fn invalid(&self) -> MutexGuard<'_, NameSet> {
         self.invalid.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -64,10 +70,7 @@ impl ArchiveReader {
         path: &Path,
     ) -> Result<Option<SegmentReader<BufReader<File>>>, ArchiveError> {
         let Some(name) = self.catalog.covering(height) else { return Ok(None) };
-        let buckets = self
-            .buckets
-            .get_or_try_init(|| Buckets::open_for(&self.store, &self.chain, self.key_records.clone()))
-            .await?;
+        let buckets = self.buckets().await?;
         let room = wmall_runtime::volume::free_bytes(path.parent().unwrap_or(path))? / 2;
         buckets.fetch(&name, path, (room, room)).await?;
         let file = File::open(path)?;
@@ -83,10 +86,7 @@ impl ArchiveReader {
         (blocks, stable): (&BlockLog, Sequence),
     ) -> Result<StoredBlock, ArchiveError> {
         let _reader = self.readers.acquire().await.map_err(|_| ArchiveError::Ended)?;
-        let buckets = self
-            .buckets
-            .get_or_try_init(|| Buckets::open_for(&self.store, &self.chain, self.key_records.clone()))
-            .await?;
+        let buckets = self.buckets().await?;
         if let Some(name) = self.catalog.covering(height) {
             match buckets.block(&name, height, &self.chain).await {
                 Ok(block) if blocks.is_hash_of(height, &block.header.hash())? => return Ok(block),

@@ -3,7 +3,8 @@
 use wmall_chain_api::{Hex, RefusalCode, Stage, Submitted, TransactionView};
 use wmall_chain_runtime::Modules;
 use wmall_ledger::{
-    FeeRule, MAX_VALID_MS, Reader, Rejected, Skipped, Transaction, TransactionId, Unsigned, would_skip,
+    AccountId, FeeRule, MAX_VALID_MS, Reader, Rejected, Skipped, StateError, Transaction, TransactionId,
+    would_skip,
 };
 
 use super::Mempool;
@@ -68,7 +69,13 @@ impl Mempool {
         match self.find(&id) {
             None => {}
             Some((_, Some(_))) => return taken(id.into()),
-            Some(_) if self.is_replaced(&transaction.unsigned, &id) => {
+            Some(_)
+                if self.is_replaced(
+                    &(transaction.unsigned.sender, transaction.unsigned.lane),
+                    transaction.unsigned.nonce,
+                    &id,
+                ) == Ok(true) =>
+            {
                 self.tracker().drop_pending(&id, Dropped::Replaced)
             }
             Some(_) => {
@@ -88,10 +95,14 @@ impl Mempool {
     }
 
     /// Whether a different transaction has used this transaction's nonce.
-    fn is_replaced(&self, unsigned: &Unsigned, id: &TransactionId) -> bool {
+    pub(super) fn is_replaced(
+        &self,
+        lane: &(AccountId, u8),
+        nonce: u64,
+        id: &TransactionId,
+    ) -> Result<bool, StateError> {
         // The tracker learns of a block before the state does, so it is checked second.
-        let next = self.ledger.next_nonce(&(unsigned.sender, unsigned.lane));
-        next.is_ok_and(|next| next > unsigned.nonce) && !self.tracker().is_used(id)
+        Ok(self.ledger.next_nonce(lane)? > nonce && !self.tracker().is_used(id))
     }
 
     /// Checks a transaction that is not in a durable block against the state, and adds it to the pool.

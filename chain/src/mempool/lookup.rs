@@ -14,11 +14,10 @@ impl Mempool {
     /// Returns the state of a transaction. May read batches from disk.
     pub(crate) fn lookup(&self, id: &TransactionId) -> Result<LookupView, StateError> {
         let pending = self.tracker().pending(id);
-        if let Some((lane, nonce, _)) = pending {
-            // The tracker learns of a block before the state does, so it is checked second.
-            if self.ledger.next_nonce(&lane)? > nonce && !self.tracker().is_used(id) {
-                self.tracker().drop_pending(id, Dropped::Replaced);
-            }
+        if let Some((lane, nonce, _)) = pending
+            && self.is_replaced(&lane, nonce, id)?
+        {
+            self.tracker().drop_pending(id, Dropped::Replaced);
         }
         // A transaction moves from pending to placed, so this order cannot miss it in between.
         let (pending, dropped, is_executed) = {

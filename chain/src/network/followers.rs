@@ -30,18 +30,14 @@ impl Followers {
     /// Creates the policy, and registers it for live updates through SIGHUP and `wmall node set`.
     /// A channel admits only listed followers, whatever `open` says.
     pub(crate) fn live(config: &FollowersConfig, has_rpc_tokens: bool, is_channel: bool) -> Arc<Self> {
-        let effective = move |config: &FollowersConfig| FollowersConfig {
-            open: config.open && !is_channel,
-            ..config.clone()
-        };
-        let followers = Arc::new(Self { config: Mutex::new(effective(config)), has_rpc_tokens, is_channel });
+        let followers = Arc::new(Self { config: Mutex::new(config.clone()), has_rpc_tokens, is_channel });
         let changed = followers.clone();
         wmall_runtime::live::offer(
             "followers",
             &["allow", "open"],
             config,
             move |config: &FollowersConfig| {
-                *changed.config.lock().unwrap_or_else(PoisonError::into_inner) = effective(config);
+                *changed.config.lock().unwrap_or_else(PoisonError::into_inner) = config.clone();
                 Ok(())
             },
         );
@@ -50,7 +46,7 @@ impl Followers {
 
     /// Whether unlisted peers may read.
     pub(crate) fn is_open(&self) -> bool {
-        self.config.lock().unwrap_or_else(PoisonError::into_inner).open
+        self.config.lock().unwrap_or_else(PoisonError::into_inner).open && !self.is_channel
     }
 
     /// Returns what the peer with this key may do now.

@@ -26,8 +26,7 @@ pub(crate) async fn monitor(api: Api) {
         let is_waiting = api.wants_block() && !is_full && status.seat.is_some();
         api.set_stalled(is_waiting && status.height == height);
         height = status.height;
-        let is_halted = status.connected < status.quorum() || status.state == "waiting";
-        halted_checks = if is_halted { halted_checks.saturating_add(1) } else { 0 };
+        halted_checks = if halt_cause(&status).is_some() { halted_checks.saturating_add(1) } else { 0 };
         for (problem, details) in problems(&status, halted_checks > GRACE_CHECKS) {
             match details {
                 Some(details) if active.insert(problem) => tracing::warn!(details, "{problem}"),
@@ -38,15 +37,20 @@ pub(crate) async fn monitor(api: Api) {
     }
 }
 
+fn halt_cause(status @ StatusView { connected, validators, .. }: &StatusView) -> Option<String> {
+    let quorum = status.quorum();
+    if *connected < quorum {
+        return Some(format!(
+            "{connected} of {validators} validators are connected, and a quorum is {quorum}"
+        ));
+    }
+    (status.state == "waiting").then(|| "it is waiting for the archive".into())
+}
+
 fn problems(status: &StatusView, is_lasting: bool) -> [Problem; 7] {
-    let halt = if is_lasting && status.connected < status.quorum() {
-        let (connected, size, quorum) = (status.connected, status.validators, status.quorum());
-        Some(format!("{connected} of {size} validators are connected, and a quorum is {quorum}"))
-    } else if is_lasting && status.state == "waiting" {
-        Some("it is waiting for the archive".into())
-    } else {
-        status.is_stalled().then(|| format!("no new block since block {} for 30 s", status.height))
-    };
+    let stall =
+        || status.is_stalled().then(|| format!("no new block since block {} for 30 s", status.height));
+    let halt = halt_cause(status).filter(|_| is_lasting).or_else(stall);
     let free = |is: fn(&wmall_chain_api::DiskView) -> bool| {
         status.disk.filter(is).map(|disk| format!("{} MiB are free", disk.free_bytes >> 20))
     };

@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 use wmall_chain_api::{
     AccountView, ActivityFilter, ActivityView, ApiCode, BlockView, Bytes, ChainApiServer, DecodedView,
     EstimateView, Feed, Hex, HistoryView, LinkView, LookupView, ModuleParameterView, ParametersView,
-    PlaceView, ProofView, ReportView, SeatView, SimulationView, Stage, StatusView, Subject, Submitted,
-    TransactionState, TransactionView, ValidatorsView,
+    PlaceView, PreviewView, ProofView, ReportView, SeatView, SimulationView, Stage, StatusView, Subject,
+    Submitted, TransactionState, TransactionView, ValidatorsView,
 };
 use wmall_chain_runtime::{Modules, QueryError};
 use wmall_ledger::{AccountId, AssetId, Reader, Runtime, TransactionId, account_key, encode, holding_key};
@@ -165,6 +165,10 @@ impl ChainApiServer for Api {
     }
 
     async fn simulate(&self, transaction: Bytes) -> RpcResult<SimulationView> {
+        Ok(self.preview(transaction).await?.simulation)
+    }
+
+    async fn preview(&self, transaction: Bytes) -> RpcResult<PreviewView> {
         self.run_blocking(move |this| this.simulation_of(&transaction.0)).await
     }
 

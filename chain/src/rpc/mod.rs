@@ -23,8 +23,8 @@ use jsonrpsee::core::RpcResult;
 use jsonrpsee::types::ErrorObjectOwned;
 use wmall_archive::{FinalBlock, StoredBatch, StoredBlock};
 use wmall_chain_api::{
-    AccountView, ApiCode, BlockView, Bytes, DecodedView, EstimateView, HoldingView, KeyFile, ProofView,
-    SimulationView,
+    AccountView, ApiCode, BlockView, Bytes, DecodedView, EstimateView, HoldingView, KeyFile, PreviewView,
+    ProofView, SimulationView,
 };
 use wmall_chain_runtime::council::Support;
 use wmall_chain_runtime::{Modules, explain};
@@ -245,7 +245,9 @@ impl Api {
         let transaction = checked.map_err(rejected)?;
         self.check_state().map_err(unreadable)?;
         let state = self.node.ledger.state();
-        let place = (state.head().sequence.next(), state.head().time.plus(1));
+        // On a quiet chain the last block is old, and the next one gets the current time.
+        let time = state.head().time.plus(1).max(wmall_rbft::Time(wmall_runtime::clock::now_ms()));
+        let place = (state.head().sequence.next(), time);
         let run = |state: &dyn wmall_ledger::State| {
             let mut simulated = simulate(&Modules, state, &transaction, place)?;
             let unknown =
@@ -261,20 +263,23 @@ impl Api {
         Ok(EstimateView { fee: receipt.fee, fee_text: Some(receipt.fee.to_string()), code: receipt.code })
     }
 
-    fn simulation_of(&self, transaction: &[u8]) -> RpcResult<SimulationView> {
-        let Simulated { outcome, reason, .. } = self.run_simulation(transaction)?;
+    fn simulation_of(&self, transaction: &[u8]) -> RpcResult<PreviewView> {
+        let simulated = self.run_simulation(transaction)?;
+        let details = wmall_chain_runtime::details_of(&simulated);
+        let Simulated { outcome, reason, .. } = simulated;
         let (fee, code) = match outcome {
             Ok(receipt) => (receipt.fee, receipt.code),
             Err(Skipped::CannotPay { fee }) => (fee, FEE_TOO_LOW),
             Err(Skipped::NotPermitted) => (0, wmall_ledger::Fault::NotPermitted as u16),
             Err(why) => return Err(rejected(why)),
         };
-        Ok(SimulationView {
+        let simulation = SimulationView {
             fee,
             fee_text: Some(fee.to_string()),
             code,
             reason: (code != 0).then(|| reason.unwrap_or_else(|| explain(code))),
-        })
+        };
+        Ok(PreviewView::new(simulation, details))
     }
 
     /// Fails if the chain has forked or this validator has diverged from the quorum, since its responses

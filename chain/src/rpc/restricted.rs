@@ -9,8 +9,8 @@ use serde_json::Value;
 use wmall_chain_api::{
     AccountView, ActivityFilter, ActivityView, ApiCode, BlockView, Bytes, ChainApiServer, DecodedView,
     EntryView, EstimateView, Feed, Hex, HistoryView, LinkView, LookupView, ModuleParameterView,
-    ParametersView, PlaceView, ProofView, ReportView, SimulationView, Stage, StatusView, Subject, Submitted,
-    TokenRole, TransactionView, ValidatorsView,
+    ParametersView, PlaceView, PreviewView, ProofView, ReportView, SimulationView, Stage, StatusView,
+    Subject, Submitted, TokenRole, TransactionView, ValidatorsView,
 };
 use wmall_chain_runtime::members::{Offices, offices};
 use wmall_chain_runtime::{Audience, Sight, Viewer, audience_of_query, audience_of_supply};
@@ -171,8 +171,12 @@ impl ChainApiServer for Restricted {
     }
 
     async fn simulate(&self, transaction: Bytes) -> RpcResult<SimulationView> {
+        Ok(self.preview(transaction).await?.simulation)
+    }
+
+    async fn preview(&self, transaction: Bytes) -> RpcResult<PreviewView> {
         self.check_draft(&transaction)?;
-        self.api.simulate(transaction).await
+        self.api.preview(transaction).await
     }
 
     async fn block(&self, height: Option<u64>) -> RpcResult<BlockView> {

@@ -144,7 +144,8 @@ impl ChainClient {
         view: &ProofView,
         key: &Key,
     ) -> Result<Entry, ChainError> {
-        let (state, proof) = (self.state_of(client, view).await?, decode::<KeyProof>(&view.proof.0)?);
+        let state = self.state_of(client, view).await?;
+        let proof = decode::<KeyProof>(&view.proof.0)?;
         Ok((proof.verify(&state.root, key).map_err(not_proven)?.map(<[u8]>::to_vec), state))
     }
 

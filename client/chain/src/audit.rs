@@ -44,7 +44,8 @@ impl ChainClient {
             }
         }
         let last = *heights.end();
-        let (client, mut light) = (self.network.final_up_to(last).await?, None);
+        let client = self.network.final_up_to(last).await?;
+        let mut light = None;
         if let Some(trusted) = trusted {
             let now = self.network.proven_block(&client, trusted.sequence.0, &mut light).await?;
             if now.block.header.hash() != trusted.block {
@@ -53,7 +54,8 @@ impl ChainClient {
                 return Err(ChainError::NotProven(why));
             }
         }
-        let (mut sum, mut before) = (Audited { blocks: 0, transactions: 0, last: None }, None);
+        let mut sum = Audited { blocks: 0, transactions: 0, last: None };
+        let mut before = None;
         for height in heights {
             let header = {
                 let found = self.network.proven_block(&client, height, &mut light).await?;

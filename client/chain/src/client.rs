@@ -282,7 +282,7 @@ impl ChainClient {
     }
 
     /// Verifies the proof of a receipt.
-    pub(crate) async fn check(
+    pub(crate) async fn check_receipt(
         &self,
         client: &WsClient,
         id: Hex,

@@ -11,7 +11,8 @@ use wmall_base::random;
 use wmall_chain_api::{ChainApiClient, Hex, KeyFile, Stage};
 use wmall_client_light::{ChainError, failed};
 use wmall_ledger::{
-    Account, Body, CertifiedCheckpoint, FinalReceipt, Header, MAX_LANES, TransactionId, account_key, decode,
+    Account, Body, CertifiedCheckpoint, FinalReceipt, Header, MAX_LANES, TransactionId, Unsigned,
+    account_key, decode,
 };
 use wmall_rbft::Digest;
 
@@ -48,8 +49,12 @@ pub struct SendError {
 }
 
 impl SendError {
+    pub(crate) fn of(error: ChainError, sent: &Unsigned) -> Self {
+        Self { in_doubt: error.is_in_doubt().then(|| (sent.id().into(), sent.valid_until_ms)), error }
+    }
+
     /// Returns the cause, which then names a transaction that is in doubt. A timeout already does.
-    fn into_cause(self) -> ChainError {
+    pub(crate) fn into_cause(self) -> ChainError {
         match (self.error, self.in_doubt) {
             (ChainError::NotProven(why), Some((id, _))) => {
                 ChainError::NotProven(format!("{why}; transaction {id} may still execute"))
@@ -78,7 +83,7 @@ fn claim(_: &TransactionId) -> Result<Option<()>, ()> {
 }
 
 impl ChainClient {
-    /// Executes `body` for the key's own account and returns the proven final receipt. Shorthand for
+    /// Executes `body` for the key's account and returns the proven final receipt. Shorthand for
     /// [`Self::execute`] with [`Stage::Final`].
     ///
     /// # Errors
@@ -89,7 +94,7 @@ impl ChainClient {
         self.execute(key, body, Stage::Final).await.map_err(SendError::into_cause)?.acknowledged.into_final()
     }
 
-    /// Signs and sends `body` for the key's own account, and waits for proof that it is [`Stage::Ordered`] or
+    /// Signs and sends `body` for the key's account, and waits for proof that it is [`Stage::Ordered`] or
     /// [`Stage::Final`].
     ///
     /// Each call executes at most once, and concurrent calls with the same key do not make each other fail.
@@ -155,10 +160,10 @@ impl ChainClient {
         loop {
             // The last lane is reserved for the validators' system transactions.
             let lane = random::bytes::<1>()[0] % (MAX_LANES as u8 - 1);
-            let prepared = self.prepare((key, sponsor), action, lane).await;
+            let prepared = self.prepare(key, sponsor, action, lane).await;
             let attempt = prepared.map_err(|error| SendError { error, in_doubt: None })?;
             let unsigned = &attempt.transaction.unsigned;
-            let (id, expiry) = (unsigned.id(), unsigned.valid_until_ms);
+            let id = unsigned.id();
             let Ok(_claim) = claim(&id) else { continue };
             let sending = async {
                 match self.send_before(&attempt.transaction, until, deadline).await {
@@ -172,10 +177,8 @@ impl ChainClient {
             };
             tokio::select! {
                 sent = sending => {
-                    return sent.map(|acknowledged| Executed { id: id.into(), acknowledged }).map_err(|error| {
-                        let is_open = error.is_in_doubt();
-                        SendError { error, in_doubt: is_open.then_some((id.into(), expiry)) }
-                    });
+                    let acknowledged = sent.map_err(|error| SendError::of(error, unsigned))?;
+                    return Ok(Executed { id: id.into(), acknowledged });
                 }
                 () = self.until_void(&attempt) => {}
             }
@@ -230,7 +233,8 @@ async fn is_absent(
     first: u64,
     last: &CertifiedCheckpoint,
 ) -> Result<bool, ChainError> {
-    let (mut height, mut hash) = (last.checkpoint.sequence.0, last.checkpoint.block);
+    let mut height = last.checkpoint.sequence.0;
+    let mut hash = last.checkpoint.block;
     while height >= first {
         let count = PAGE.min(height - first + 1);
         let blocks = client.blocks(height + 1 - count, count as u32).await.map_err(failed)?;

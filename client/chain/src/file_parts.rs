@@ -35,14 +35,17 @@ impl FileParts {
         let metadata = file.metadata().map_err(failed)?;
         let too_long = |_| ChainError::Refused(format!("{} is too large", path.display()));
         let count = u32::try_from(metadata.len().div_ceil(PART as u64).max(1)).map_err(too_long)?;
-        let (mut hasher, mut hashes, mut data) = (blake3::Hasher::new(), Vec::new(), Vec::new());
+        let mut hasher = blake3::Hasher::new();
+        let mut hashes = Vec::new();
+        let mut data = Vec::new();
         for _ in 0..count {
             data.clear();
             (&file).take(PART as u64).read_to_end(&mut data).map_err(failed)?;
             hasher.update(&data);
             hashes.push(blake3::hash(&data));
         }
-        let (topic, bytes) = (hasher.finalize().to_hex().to_string(), hasher.count());
+        let topic = hasher.finalize().to_hex().to_string();
+        let bytes = hasher.count();
         let this =
             Self { file, path: path.into(), modified: metadata.modified().ok(), hashes, topic, bytes, count };
         this.check_unchanged()?;

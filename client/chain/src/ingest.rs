@@ -125,7 +125,9 @@ impl ChainClient {
         progress: &Progress,
     ) -> Result<IngestedFile, ChainError> {
         let parts = FileParts::open(path)?;
-        let (mut found, mut from, mut sent) = (BTreeMap::new(), PlaceView::default(), 0);
+        let mut found = BTreeMap::new();
+        let mut from = PlaceView::default();
+        let mut sent = 0;
         let mut refused = String::new();
         let mut moved = Instant::now();
         loop {
@@ -135,7 +137,8 @@ impl ChainClient {
             progress(found.len() as u64 * PART as u64);
             let missing: Vec<u32> = (0..parts.count).filter(|number| !found.contains_key(number)).collect();
             if missing.is_empty() {
-                let (first, last) = (found.values().min().copied(), found.values().max().copied());
+                let first = found.values().min().copied();
+                let last = found.values().max().copied();
                 let FileParts { topic, bytes, count, .. } = parts;
                 return Ok(IngestedFile { topic, bytes, parts: count, sent, blocks: first.zip(last) });
             }
@@ -149,7 +152,7 @@ impl ChainClient {
                 );
                 return Err(ChainError::Refused(why));
             }
-            let (taken, why) = self.send_parts(key, (&parts, from), &missing).await?;
+            let (taken, why) = self.send_parts(key, &parts, from, &missing).await?;
             sent += taken;
             refused = why.map_or(String::new(), |why| format!("; last rejection: {why}"));
         }
@@ -168,7 +171,8 @@ impl ChainClient {
         let client = self.indexed(PlaceView::default()).await?;
         parts.find(&client, PlaceView::default(), &mut known).await?;
         let heights: BTreeSet<u64> = known.values().copied().collect();
-        let (mut proven, mut followed) = (BTreeSet::new(), None);
+        let mut proven = BTreeSet::new();
+        let mut followed = None;
         for height in &heights {
             let found = self.network.proven_block(&client, *height, &mut followed).await?;
             for batch in &found.block.batches {
@@ -197,7 +201,8 @@ impl ChainClient {
     async fn send_parts(
         &self,
         key: &KeyFile,
-        (parts, from): (&FileParts, PlaceView),
+        parts: &FileParts,
+        from: PlaceView,
         missing: &[u32],
     ) -> Result<(u32, Option<String>), ChainError> {
         let body = |number: u32| {
@@ -209,7 +214,9 @@ impl ChainClient {
         let client = self.indexed(from).await?;
         let nonces = client.account(key.account().into(), None).await.map_err(failed)?.nonces;
         let until = chain_time(&client).await? + VALID_MS;
-        let (mut taken, mut last, mut refused) = (0, Vec::new(), None);
+        let mut taken = 0;
+        let mut last = Vec::new();
+        let mut refused = None;
         for (lane, numbers) in (0..LANES).zip(missing.chunks(PARTS_PER_LANE)) {
             let mut transactions = Vec::new();
             for (ahead, number) in (0..).zip(numbers) {

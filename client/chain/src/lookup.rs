@@ -81,7 +81,9 @@ impl ChainClient {
                 (validator, response.await)
             });
         }
-        let (mut witnesses, mut unreachable, mut best) = (self.network.witnesses(), Vec::new(), None);
+        let mut witnesses = self.network.witnesses();
+        let mut unreachable = Vec::new();
+        let mut best = None;
         let mut error = ChainError::Unreachable("the configuration lists no validators".into());
         while let Some((address, response)) = responses.next().await {
             match response {
@@ -110,7 +112,9 @@ impl ChainClient {
 
     async fn status_at(&self, client: &WsClient, id: Hex) -> Result<TransactionStatus, ChainError> {
         let LookupView { mut state, reason, valid_until_ms } = lookup(client, id).await?;
-        let (mut height, mut receipt, mut transaction) = (None, None, None);
+        let mut height = None;
+        let mut receipt = None;
+        let mut transaction = None;
         if state == TransactionState::Ordered
             && let Ok(proof) = client.order_proof(id).await
         {
@@ -121,7 +125,7 @@ impl ChainClient {
             if let Some(proof) = view.proof {
                 let read = view.transaction.map(|bytes| Transaction::read(&bytes.0)).transpose()?;
                 transaction = read.filter(|(_, found)| found.0 == id.0).map(|(transaction, _)| transaction);
-                let proven = self.check(client, id, &proof).await?;
+                let proven = self.check_receipt(client, id, &proof).await?;
                 (state, height, receipt) =
                     (TransactionState::Final, Some(proven.header.sequence.0), Some(proven));
             }
@@ -155,7 +159,8 @@ impl ChainClient {
         let in_block = prove_inclusion(&hashes, index).ok_or_else(missing)?;
         let all = block.batches.iter().flat_map(|batch| read_batch(&batch.payload).unwrap_or_default());
         let transaction = all.into_iter().find(|transaction| transaction.unsigned.id().0 == id.0);
-        let (receipt, header) = (block.receipts.swap_remove(index), block.header);
+        let receipt = block.receipts.swap_remove(index);
+        let header = block.header;
         Ok((
             FinalReceipt { receipt, index: index as u32, in_block, header, in_history, checkpoint },
             transaction,

@@ -145,7 +145,8 @@ impl Evidence {
         let (claim, (height, time), value) = match self {
             Self::Block(header, path, checkpoint) => {
                 light.check_block((header.sequence, &header.hash()), path, checkpoint, &Zip215)?;
-                let (hash, parent) = (Hex::from(header.hash()), Hex::from(header.parent));
+                let hash = Hex::from(header.hash());
+                let parent = Hex::from(header.parent);
                 let value = json!({ "hash": hash, "parent": parent, "transactions": header.count });
                 (Claim::Block { height: header.sequence.0 }, (header.sequence, header.time), value)
             }
@@ -185,7 +186,8 @@ pub fn verify_proof_file(file: &[u8], genesis: &Genesis) -> Result<Vec<Proven>, 
         return Err(ChainError::NotProven("the file has no claims".into()));
     }
     all.sort_by_key(|evidence| evidence.checkpoint().checkpoint.epoch);
-    let (mut light, mut ends) = (LightClient::new(genesis)?, ends.iter().peekable());
+    let mut light = LightClient::new(genesis)?;
+    let mut ends = ends.iter().peekable();
     let verify = |evidence: &Evidence| {
         while let Some(end) =
             ends.next_if(|end| end.checkpoint.epoch < evidence.checkpoint().checkpoint.epoch)

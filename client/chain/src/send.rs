@@ -118,7 +118,8 @@ impl ChainClient {
         until: Stage,
         deadline: Instant,
     ) -> Result<Acknowledged, Unsent> {
-        let (id, bytes) = (transaction.unsigned.id(), Bytes(encode(transaction)));
+        let id = transaction.unsigned.id();
+        let bytes = Bytes(encode(transaction));
         if let Err(why) = Transaction::check(&bytes.0, &self.network.genesis.id(), &Zip215) {
             return Err(Unsent::Other(ChainError::Refused(why.to_string())));
         }
@@ -126,9 +127,12 @@ impl ChainClient {
         let count = self.network.validators.len();
         let mut last = ChainError::Unreachable("the configuration lists no validators".into());
         // Validators that rejected the transaction permanently, and those that declined it for any reason.
-        let (mut rejecting, mut declining, mut rejection) =
-            (self.network.witnesses(), self.network.witnesses(), None);
-        let (mut is_any_busy, mut busy, mut waits) = (false, None, 0);
+        let mut rejecting = self.network.witnesses();
+        let mut declining = self.network.witnesses();
+        let mut rejection = None;
+        let mut is_any_busy = false;
+        let mut busy = None;
+        let mut waits = 0;
         for (tries, validator) in self.network.validators.iter().cycle().skip(home).enumerate() {
             let left = deadline.saturating_duration_since(Instant::now());
             let is_round_over = tries > 0 && tries % count == 0;
@@ -156,7 +160,7 @@ impl ChainClient {
                     continue;
                 }
             };
-            match self.send_by(&client, &bytes, &id, (until, patience)).await {
+            match self.send_by(&client, &bytes, &id, until, patience).await {
                 Ok(acknowledged) => return Ok(acknowledged),
                 Err(Failed::Taken) => waits += 1,
                 Err(Failed::Refused(why, code)) => {
@@ -214,12 +218,13 @@ impl ChainClient {
         client: &WsClient,
         transaction: &Bytes,
         id: &TransactionId,
-        (until, patience): (Stage, Duration),
+        until: Stage,
+        patience: Duration,
     ) -> Result<Acknowledged, Failed> {
         submit(client, transaction).await?;
         // From here on the transaction may execute, even if the validator stalls or returns an invalid proof.
         let proven =
-            timeout(patience + QUICK_CALL_TIMEOUT, self.await_proof(client, id, (until, patience))).await;
+            timeout(patience + QUICK_CALL_TIMEOUT, self.await_proof(client, id, until, patience)).await;
         proven.ok().and_then(Result::ok).ok_or(Failed::Taken)
     }
 
@@ -228,9 +233,11 @@ impl ChainClient {
         &self,
         client: &WsClient,
         id: &TransactionId,
-        (until, patience): (Stage, Duration),
+        until: Stage,
+        patience: Duration,
     ) -> Result<Acknowledged, ChainError> {
-        let (named, patience) = (Hex::from(*id), patience.as_millis() as u64);
+        let named = Hex::from(*id);
+        let patience = patience.as_millis() as u64;
         if until < Stage::Final {
             client.wait(named, until, patience).await.map_err(failed)?;
             // There is no order proof once the transaction is final. Fall through to the receipt in that
@@ -243,7 +250,7 @@ impl ChainClient {
         let proof = proof.ok_or_else(|| {
             ChainError::NotProven("the final transaction was returned without a proof".into())
         })?;
-        Ok(Acknowledged::Final(Box::new(self.check(client, named, &proof).await?)))
+        Ok(Acknowledged::Final(Box::new(self.check_receipt(client, named, &proof).await?)))
     }
 
     /// Verifies the proof that a transaction is ordered, and returns the height of its block.

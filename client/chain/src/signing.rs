@@ -43,7 +43,8 @@ fn unique_time(earliest: u64) -> u64 {
 
 /// Estimates the time of the next block. Block time never goes back, so it can be ahead of a corrected clock.
 pub(crate) async fn chain_time(client: &WsClient) -> Result<u64, ChainError> {
-    let (block_time, now) = (client.status().await.map_err(failed)?.block_time_ms, clock::now_ms());
+    let block_time = client.status().await.map_err(failed)?.block_time_ms;
+    let now = clock::now_ms();
     Ok(block_time.clamp(now, now + MAX_VALID_MS))
 }
 
@@ -81,7 +82,7 @@ pub(crate) struct Prepared {
 }
 
 impl ChainClient {
-    /// Signs a transaction for the key's own account, with the next nonce of lane 0 and a fee limit of twice
+    /// Signs a transaction for the key's account, with the next nonce of lane 0 and a fee limit of twice
     /// the current fee. It stays valid for two to three minutes.
     ///
     /// Transactions signed concurrently get the same nonce, so only one of them can execute. Use
@@ -92,12 +93,13 @@ impl ChainClient {
     /// [`ChainError::Refused`] if the fee estimate fails, for example because the account cannot pay the fee
     /// or the key may not sign for it.
     pub async fn sign(&self, key: &KeyFile, body: Body) -> Result<Transaction, ChainError> {
-        Ok(self.prepare((key, None), &body.into(), 0).await?.transaction)
+        Ok(self.prepare(key, None, &body.into(), 0).await?.transaction)
     }
 
     pub(crate) async fn prepare(
         &self,
-        (key, sponsor): (&KeyFile, Option<&KeyFile>),
+        key: &KeyFile,
+        sponsor: Option<&KeyFile>,
         action: &Provable,
         lane: u8,
     ) -> Result<Prepared, ChainError> {
@@ -105,9 +107,11 @@ impl ChainClient {
             let until = clock::now_ms() + VALID_MS;
             let unsigned =
                 Unsigned::new(&self.network.genesis.id(), key.account(), 0, until, action.body.clone());
-            let sponsor = sponsor.filter(|sponsor| sponsor.public() != key.public());
-            let signers = || [key].into_iter().chain(sponsor);
-            let (fee_payer, signatures) = (sponsor.map(KeyFile::account), signers().count() as u8);
+            let sponsor = sponsor.filter(|sponsor| sponsor.account() != key.account());
+            let signers =
+                || [key].into_iter().chain(sponsor.filter(|sponsor| sponsor.public() != key.public()));
+            let fee_payer = sponsor.map(KeyFile::account);
+            let signatures = signers().count() as u8;
             let unsigned = Unsigned { lane, fee_payer, signatures, ..unsigned };
             // Placeholder signatures are enough for an estimate, and no validator can execute the draft.
             let mut signatures: Vec<_> =
@@ -193,14 +197,17 @@ impl ChainClient {
         const NEW_KEYS: u64 = 8;
         let mut signatures = 0u8;
         for account in std::collections::BTreeSet::from_iter(
-            [sender].into_iter().chain(action.cosigner).chain(fee_payer),
+            [sender]
+                .into_iter()
+                .chain(action.cosigner.or(wmall_chain_runtime::cosigner_of(&action.body)))
+                .chain(fee_payer),
         ) {
             let known = self.entry(self.nearest().await?, &account, None).await?.0;
             signatures +=
                 known.map(|bytes| decode::<Account>(&bytes)).transpose()?.map_or(1, |known| known.keys().1);
         }
-        let (client, fees) =
-            (self.nearest().await?, wmall_ledger::Parameters::from(&self.parameters().await?).fees);
+        let client = self.nearest().await?;
+        let fees = wmall_ledger::Parameters::from(&self.parameters().await?).fees;
         let nonces = client.account(sender.into(), None).await.map_err(failed)?.nonces;
         let until = unique_time(chain_time(&client).await? + MAX_VALID_MS - VALID_MS - SLOTS);
         let unsigned = Unsigned::new(

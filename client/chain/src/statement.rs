@@ -49,7 +49,8 @@ impl ChainClient {
         account: &AccountId,
         asset: AssetId,
     ) -> Result<(Vec<Change>, u64), ChainError> {
-        let (client, begun) = (self.indexed(PlaceView::default()).await?, Instant::now());
+        let client = self.indexed(PlaceView::default()).await?;
+        let begun = Instant::now();
         let (now, state) =
             self.entry(self.indexed(PlaceView::default()).await?, account, Some(asset)).await?;
         if self.network.genesis.predecessor.is_some() {
@@ -57,7 +58,8 @@ impl ChainClient {
                  were inherited from a predecessor";
             return Err(ChainError::NotFound(why.into()));
         }
-        let (height, time) = (state.height, state.time);
+        let height = state.height;
+        let time = state.time;
         let fees = AssetId(client.parameters().await.map_err(failed)?.fees.asset);
         let (first, _) = self.entry_at_genesis(&holding_key(account, asset))?;
         let mut statement = Statement::new(*account, fees, held(first, asset)?);

@@ -2,6 +2,7 @@
 
 use bincode::{Decode, Encode};
 use futures_util::future::join_all;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 use wmall_chain_api::{ChainApiClient, Hex, ModuleParameterView};
 use wmall_chain_runtime::issuers::AssetInfo;
@@ -172,13 +173,8 @@ impl ChainClient {
     /// # Errors
     ///
     /// Also [`ChainError::NotProven`] if the response is not a `T`.
-    pub async fn query_as<T: serde::de::DeserializeOwned>(
-        &self,
-        module: &str,
-        query: Value,
-    ) -> Result<T, ChainError> {
-        serde_json::from_value(self.query(module, query).await?)
-            .map_err(|error| ChainError::NotProven(error.to_string()))
+    pub async fn query_as<T: DeserializeOwned>(&self, module: &str, query: Value) -> Result<T, ChainError> {
+        query_at(&self.nearest().await?, module, query).await
     }
 
     /// Returns the module parameters in force, as one validator reports them.
@@ -189,4 +185,13 @@ impl ChainClient {
     pub async fn module_parameters(&self) -> Result<Vec<ModuleParameterView>, ChainError> {
         self.nearest().await?.module_parameters().await.map_err(failed)
     }
+}
+
+pub(crate) async fn query_at<T: DeserializeOwned>(
+    client: &Connection,
+    module: &str,
+    query: Value,
+) -> Result<T, ChainError> {
+    serde_json::from_value(client.query(module.into(), query).await.map_err(failed)?)
+        .map_err(|error| ChainError::NotProven(error.to_string()))
 }

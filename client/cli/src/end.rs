@@ -13,10 +13,10 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use crate::args::Command;
 use crate::cmd::cluster::meta::{MetaCommand, SnapshotCommand};
+use crate::cmd::loyalty::program::PointsCommand;
 use crate::cmd::nodes::devnet::DevnetCommand;
 use crate::cmd::nodes::role::RoleCommand;
 use crate::cmd::nodes::validator::ValidatorCommand;
-use crate::cmd::points::program::PointsCommand;
 use crate::exit::{STDOUT_CLOSED, by_signal};
 
 /// The events that terminate a command.

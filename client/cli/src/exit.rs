@@ -20,9 +20,10 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::json;
 use wmall_chain_api::Hex;
-use wmall_client::{ChainError, ClientError, SendError};
+use wmall_client::{ChainError, ClientError, InvalidDraft, PlanError, SendError};
 use wmall_devnet::DevnetError;
 use wmall_metadata_node::{InitError, RecoverError, RunError, SurvivorError};
+use wmall_proto::marks::Mark;
 use wmall_proto::release::MIGRATE_HINT;
 use wmall_proto::{ErrorCode, RpcError};
 use wmall_runtime::{ConfigError, FolderError};
@@ -54,6 +55,9 @@ pub(crate) const fn by_signal(number: i32) -> u8 {
 pub(crate) struct Failure {
     code: String,
     reason: String,
+    /// The name of the ledger's result code, if an action failed or would fail.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    name: Option<&'static str>,
     hint: String,
     exit: u8,
     /// Request id, which also appears in the nodes' logs and in the trace, if one was collected. Null if no
@@ -61,9 +65,18 @@ pub(crate) struct Failure {
     request: Option<String>,
 }
 
+pub(crate) type Outcome<T = ()> = Result<T, Failure>;
+
 impl Failure {
     fn new(code: impl Into<String>, reason: impl Into<String>, exit: u8) -> Self {
-        Self { code: code.into(), reason: reason.into(), hint: String::new(), exit, request: None }
+        Self {
+            code: code.into(),
+            reason: reason.into(),
+            hint: String::new(),
+            exit,
+            name: None,
+            request: None,
+        }
     }
 
     pub(crate) fn hint(mut self, hint: impl Into<String>) -> Self {
@@ -133,6 +146,13 @@ impl Failure {
     /// Creates a general failure (exit code 1) with the given error code.
     pub(crate) fn check(code: &str, why: impl Into<String>) -> Self {
         Self::new(code, why, FAILED)
+    }
+
+    /// An action that fails on the ledger with this result code.
+    pub(crate) fn of_result(code: u16, why: impl Display) -> Self {
+        let result = wmall_chain_runtime::result_code(code);
+        let why = why.to_string().replace(char::is_control, " ");
+        Self { name: Some(result.name), ..Self::new(result.error_code, why, FAILED) }.hint(result.hint)
     }
 
     /// Creates an error for an operation that was rejected as unsafe.
@@ -270,7 +290,7 @@ impl From<ChainError> for Failure {
         let why = chain(&error);
         match error {
             ChainError::NotProven(why) if error.is_unconfirmed() => {
-                Self::new("unconfirmed", why.trim_start_matches("unconfirmed: "), FAILED).hint(
+                Self::new("unconfirmed", Mark::UNCONFIRMED.strip(&why), FAILED).hint(
                     "too few validators confirmed this; list more validators under `[chain]`, or see \
                      `wmall chain status`",
                 )
@@ -307,6 +327,46 @@ impl From<SendError> for Failure {
     }
 }
 
+impl From<PlanError> for Failure {
+    fn from(error: PlanError) -> Self {
+        match error {
+            PlanError::Rejected(why) => {
+                Self::of_result(why.code, format!("{why}; nothing was sent or charged"))
+            }
+            PlanError::Failed(why) => Self::of_result(why.code, why),
+            PlanError::Draft(why) => why.into(),
+            PlanError::NonceUsed(error) => Self::from(error)
+                .hint("another transaction has used this draft's nonce; create and sign a new draft"),
+            PlanError::Send(failed) => failed.into(),
+            _ => Self::check("refused", error.to_string()),
+        }
+    }
+}
+
+impl From<InvalidDraft> for Failure {
+    fn from(error: InvalidDraft) -> Self {
+        let failure = match error {
+            InvalidDraft::NotOnCouncil | InvalidDraft::CouncilUnknown => {
+                Self::check("not_on_council", error.to_string())
+            }
+            InvalidDraft::UnreadableAmounts => Self::check("bad_proof", error.to_string()),
+            _ => Self::usage(error),
+        };
+        failure.hint(match error {
+            InvalidDraft::OtherChain => "choose that chain's configuration with --config",
+            InvalidDraft::Complete => "send it with `chain submit`",
+            InvalidDraft::NotParty => "an asset's auditor signs with `wmall hidden audit`",
+            InvalidDraft::NotOnCouncil => {
+                "sign with a member's key; `wmall chain council show FILE` lists the members"
+            }
+            InvalidDraft::CouncilUnknown => "use --force if the key joined later",
+            InvalidDraft::SpendsOwnFunds => "to allow that, use `wmall chain draft sign`",
+            InvalidDraft::UnreadableAmounts => "do not sign it",
+            _ => "nothing was signed; `wmall chain draft show` shows what the file does",
+        })
+    }
+}
+
 impl From<RpcError> for Failure {
     fn from(error: RpcError) -> Self {
         ClientError::from(error).into()
@@ -327,7 +387,9 @@ impl From<JoinError> for Failure {
 
 impl From<ConfigError> for Failure {
     fn from(error: ConfigError) -> Self {
-        Self::new("bad_config", chain(&error), BAD_CONFIG)
+        Self::new("bad_config", chain(&error), BAD_CONFIG).hint(
+            "check the file that --config or WMALL_CONFIG names; docs/configuration.md lists its settings",
+        )
     }
 }
 

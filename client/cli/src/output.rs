@@ -88,6 +88,24 @@ impl Listing {
         text(&self.page_text(items, row)?)
     }
 
+    /// Prints all pages of a list that is ordered by id. `fetch` returns the items from an id on.
+    pub(crate) async fn by_id<T: Serialize + JsonSchema>(
+        mut self,
+        fetch: impl AsyncFn(u64) -> Result<Vec<T>, Failure>,
+        id: impl Fn(&T) -> u64,
+        row: impl Fn(&T) -> Vec<String>,
+    ) -> Result<(), Failure> {
+        let mut from = 0;
+        loop {
+            let page = fetch(from).await?;
+            self.page(&page, &row)?;
+            match page.last().and_then(|last| id(last).checked_add(1)) {
+                Some(next) if next > from => from = next,
+                _ => return self.end(),
+            }
+        }
+    }
+
     /// Finishes the listing, printing whatever must follow the last page.
     pub(crate) fn end(mut self) -> Result<(), Failure> {
         text(&self.end_text())

@@ -31,13 +31,11 @@ fn literal(layout: &Layout) -> String {
     }
 }
 
-/// Returns the entries of `LAYOUTS`, `MODULES`, `TABLES` and `RESULT_CODES`, with tuples between these brackets.
-fn constants(schema: &Schema, (open, close): (char, char)) -> [String; 4] {
+/// Returns the entries of `LAYOUTS`, `MODULES`, `TABLES`, `RESULT_CODES` and `RESULT_NAMES`,
+/// with tuples between these brackets.
+fn constants(schema: &Schema, (open, close): (char, char)) -> [String; 5] {
     let row = |key: String, cells: String| format!("    {key}: {open}{cells}{close},\n");
-    let document = wmall_chain_api::openrpc();
-    let codes = document["x-modules"]["resultCodes"].as_object().unwrap().iter();
-    let mut codes = Vec::from_iter(codes.map(|(code, reason)| (code.parse::<u16>().unwrap(), reason)));
-    codes.sort_by_key(|(code, _)| *code);
+    let codes = wmall_chain_runtime::result_codes();
     [
         join(&schema.types, "", |(name, layout)| format!("    {name:?}: {},\n", literal(layout))),
         join(&schema.modules, "", |Module { name, number, action, event }| {
@@ -50,9 +48,10 @@ fn constants(schema: &Schema, (open, close): (char, char)) -> [String; 4] {
                 format!("{}, {:?}, {key}, {value}", table.module, table.name),
             )
         }),
-        join(codes, "", |(code, reason)| {
-            row(code.to_string(), format!("{}, {reason}", json!(wmall_chain_runtime::error_code(code))))
+        join(codes, "", |one| {
+            row(one.code.to_string(), format!("{:?}, {}", one.error_code, json!(one.meaning)))
         }),
+        join(codes, "", |one| row(one.code.to_string(), format!("{:?}, {}", one.name, json!(one.hint)))),
     ]
 }
 
@@ -113,7 +112,7 @@ pub fn python(schema: &Schema) -> String {
     for (name, layout) in schema.types.iter().chain(&unions(schema)) {
         python_type(layout, name, &mut out);
     }
-    let [layouts, modules, tables, codes] = constants(schema, ('(', ')'));
+    let [layouts, modules, tables, codes, hints] = constants(schema, ('(', ')'));
     out + &format!(
         "\nLAYOUTS: dict[str, list[Any]] = {{\n{layouts}}}\n\n\
          # The number of each module, and the layouts of its actions and events.\n\
@@ -121,7 +120,9 @@ pub fn python(schema: &Schema) -> String {
          # The module and name of each table, and the layouts of its keys and values.\n\
          TABLES: dict[str, tuple[int, str, Any, Any]] = {{\n{tables}}}\n\n\
          # The error code and the meaning of each result code.\n\
-         RESULT_CODES: dict[int, tuple[str, str]] = {{\n{codes}}}\n"
+         RESULT_CODES: dict[int, tuple[str, str]] = {{\n{codes}}}\n\n\
+         # The name and the hint of each result code.\n\
+         RESULT_NAMES: dict[int, tuple[str, str]] = {{\n{hints}}}\n"
     )
 }
 
@@ -160,7 +161,7 @@ pub fn typescript(schema: &Schema) -> String {
             script_type(&table.value)
         )
     });
-    let [layouts, modules, tables, codes] = constants(schema, ('[', ']'));
+    let [layouts, modules, tables, codes, hints] = constants(schema, ('[', ']'));
     format!(
         "/** {NOTICE} */\n\n{types}\nexport interface Types {{\n{names}}}\n\n\
          /** The key and the value of each table. */\nexport interface Tables {{\n{entries}}}\n\n\
@@ -174,6 +175,8 @@ pub fn typescript(schema: &Schema) -> String {
          /** The module and name of each table, and the layouts of its keys and values. */\n\
          export const TABLES: Record<keyof Tables, [number, string, Layout, Layout]> = {{\n{tables}}};\n\n\
          /** The error code and the meaning of each result code. */\n\
-         export const RESULT_CODES: Partial<Record<number, [string, string]>> = {{\n{codes}}};\n"
+         export const RESULT_CODES: Partial<Record<number, [string, string]>> = {{\n{codes}}};\n\n\
+         /** The name and the hint of each result code. */\n\
+         export const RESULT_NAMES: Partial<Record<number, [string, string]>> = {{\n{hints}}};\n"
     )
 }

@@ -86,7 +86,14 @@ fn snake_case(name: &str) -> String {
 /// Returns the runtime's module that a file belongs to.
 fn module_of(file: &Path) -> Option<String> {
     let (_, inner) = file.to_str()?.split_once("runtime/src/")?;
-    Some(inner.split(['/', '.']).next()?.into())
+    let module = match Vec::from_iter(inner.split(['/', '.']))[..] {
+        ["modules", module @ "mall", ..] | ["modules", _, module, ..] => module,
+        // The SDKs have released `Electorate` as `WmallElectorate`.
+        ["framework", ..] => "wmall",
+        [file, ..] => file,
+        [] => return None,
+    };
+    Some(module.into())
 }
 
 /// Picks the definition that `path` means in `file`: that of the module that it names, or else the closest one.
@@ -289,6 +296,7 @@ impl Schema {
             let parsed = syn::parse_file(&std::fs::read_to_string(&file).unwrap()).unwrap();
             items.extend(parsed.items.into_iter().map(|item| (file.clone(), item)));
         }
+        items.sort_by_cached_key(|(file, _)| module_of(file));
         items.iter().for_each(|(file, item)| sources.add(file, item));
         for name in ROOTS {
             sources.defined(

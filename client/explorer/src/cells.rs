@@ -4,8 +4,8 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use wmall_chain_api::show_amount;
 use wmall_chain_runtime::point::POINT_DECIMALS;
-use wmall_dashboard::{Cell, show_time};
 use wmall_ledger::{AccountId, AssetId, TransactionId};
+use wmall_pages::{Cell, show_time};
 
 use crate::names::{self, Names, grouped, short};
 

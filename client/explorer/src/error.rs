@@ -2,8 +2,8 @@
 
 use axum::http::StatusCode;
 use serde_json::{Value, json};
-use wmall_client::{ChainError, ClientError};
-use wmall_dashboard::{Block, Cell, Document};
+use wmall_client::{ChainError, ClientError, PlanError};
+use wmall_pages::{Block, Cell, Document};
 use wmall_proto::ErrorCode;
 use wmall_till::TillError;
 
@@ -128,5 +128,26 @@ impl From<jsonrpsee::core::client::Error> for PageError {
 impl From<wmall_ledger::Malformed> for PageError {
     fn from(error: wmall_ledger::Malformed) -> Self {
         ChainError::from(error).into()
+    }
+}
+
+impl From<PlanError> for PageError {
+    fn from(error: PlanError) -> Self {
+        match error {
+            PlanError::Rejected(rejection) => {
+                let code = rejection.result().error_code;
+                let hint = match code {
+                    "reference_used" => {
+                        "Nothing was sent or charged. If this is a new payment, change its reference."
+                    }
+                    _ => "Nothing was sent or charged.",
+                };
+                Self { code, ..invalid(rejection).hint(hint) }
+            }
+            PlanError::Draft(why) => invalid(why).hint("Nothing was signed."),
+            PlanError::NonceUsed(error) => error.into(),
+            PlanError::Send(failed) => failed.error.into(),
+            _ => invalid(error).hint("Nothing was sent. Start the action again."),
+        }
     }
 }

@@ -10,8 +10,8 @@ use axum::serve::Listener;
 use futures_util::future::BoxFuture;
 use wmall_chain_api::Hex;
 use wmall_client::{ChainClient, Client};
-use wmall_dashboard::{Block, Document, Field, Form, Frame};
 use wmall_ledger::AccountId;
+use wmall_pages::{Block, Document, Field, Form, Frame};
 use wmall_rbft::PublicKey;
 use wmall_runtime::Bounded;
 use wmall_runtime::clock::now_ms;
@@ -115,12 +115,7 @@ impl Server {
 
     /// Whether the key may sign for the account now.
     async fn has_key(&self, account: &AccountId, key: &PublicKey) -> Result<bool> {
-        Ok(self
-            .site
-            .chain
-            .keys_of(account)
-            .await?
-            .map_or(AccountId::of(key) == *account, |keys| keys.contains(key)))
+        Ok(self.site.chain.signs_for(key, account).await?)
     }
 
     /// A session ends when its key is removed from the account.

@@ -11,7 +11,7 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header}
 use axum::response::{AppendHeaders, Html, IntoResponse, Redirect, Response};
 use futures_util::future::BoxFuture;
 use tokio::sync::Semaphore;
-use wmall_dashboard::{Block, Document, Field, Form, Frame, SCRIPT, SCRIPT_PATH, STYLE, STYLE_PATH};
+use wmall_pages::{Block, Document, Field, Form, Frame, SCRIPT, SCRIPT_PATH, STYLE, STYLE_PATH};
 use wmall_runtime::Bounded;
 
 use crate::error::{PageError, Result, invalid, unavailable};

@@ -1,7 +1,7 @@
 //! The ledger's web pages: the explorer, and the wallet that adds forms to them and signs with a local key.
 //!
 //! Neither stores any chain data. Each request reads from a validator's RPC (`site.rs`), and a page is a
-//! [`wmall_dashboard::Document`] that renders as HTML or JSON. `wmall_chain_runtime::Viewer` decides who sees what.
+//! [`wmall_pages::Document`] that renders as HTML or JSON. `wmall_chain_runtime::Viewer` decides who sees what.
 
 #![warn(missing_docs)]
 
@@ -9,7 +9,6 @@ mod cells;
 mod error;
 mod explorer;
 mod http;
-mod mall_words;
 mod names;
 mod pages;
 mod sign_in;

@@ -13,10 +13,10 @@ use wmall_chain_runtime::mall::Query;
 use wmall_chain_runtime::members::Offices;
 use wmall_chain_runtime::{Audience, Viewer};
 use wmall_client::{ChainClient, Client};
-use wmall_dashboard::Block;
-use wmall_dashboard::{Cell, Frame};
 use wmall_ledger::AccountId;
 use wmall_ledger::AssetId;
+use wmall_pages::Block;
+use wmall_pages::{Cell, Frame};
 use wmall_runtime::clock::now_ms;
 
 use crate::cells::account_path;

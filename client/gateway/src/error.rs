@@ -4,6 +4,7 @@ use http::StatusCode;
 use s3s::{S3Error, S3ErrorCode as S3, S3Result};
 use wmall_client_store::ClientError;
 use wmall_proto::ErrorCode;
+use wmall_proto::marks::Mark;
 
 /// Builds an error with a code that `s3s` does not define.
 fn custom(code: &'static str, status: StatusCode, message: String) -> S3Error {
@@ -28,8 +29,8 @@ pub(crate) fn from_cluster(error: &ClientError) -> S3Error {
         other => other.to_string(),
     };
     let code = match error.code() {
-        ErrorCode::NotFound if reason.starts_with("there is no bucket") => S3::NoSuchBucket,
-        ErrorCode::NotFound if reason.starts_with("there is no multipart upload") => S3::NoSuchUpload,
+        ErrorCode::NotFound if Mark::NO_BUCKET.is_on(&reason) => S3::NoSuchBucket,
+        ErrorCode::NotFound if Mark::NO_UPLOAD.is_on(&reason) => S3::NoSuchUpload,
         ErrorCode::NotFound => S3::NoSuchKey,
         ErrorCode::Locked => S3::AccessDenied,
         // The reason names the metadata nodes.

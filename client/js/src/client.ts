@@ -3,7 +3,7 @@
 import { x25519 } from "@noble/curves/ed25519.js";
 import type { SealedAddress } from "./delivery.js";
 import { WmallError } from "./errors.js";
-import { RESULT_CODES } from "./generated.js";
+import { RESULT_CODES, RESULT_NAMES } from "./generated.js";
 import type { Action, MallConversion, MallListing, MallStep, MarketSide } from "./generated.js";
 import type { Key, MemberSecret } from "./keys.js";
 import { Network } from "./network.js";
@@ -57,7 +57,8 @@ export class Client extends Reader {
     const { id, result } = outcome;
     if (result === 0) return outcome;
     const [code, reason] = RESULT_CODES[result] ?? ["no_effect", `result code ${result}`];
-    throw Object.assign(new WmallError(code, reason), { transaction: id, result });
+    const [resultName, hint] = RESULT_NAMES[result] ?? ["unknown"];
+    throw Object.assign(new WmallError(code, reason), { transaction: id, result, resultName, hint });
   }
 
   /** Transfers units. With a reference, repeating the call pays only once. */

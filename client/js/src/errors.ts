@@ -5,6 +5,10 @@ export class WmallError extends Error {
   transaction?: string;
   /** Result code in the receipt of a failed transaction. */
   result?: number;
+  /** Name of that result code, such as `insufficient_balance`. */
+  resultName?: string;
+  /** What to try after that result. */
+  hint?: string;
   /** If set, `transaction` may still execute until this block time. */
   inDoubtUntilMs?: number;
 

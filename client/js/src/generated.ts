@@ -48,8 +48,6 @@ export type AssetsAct =
   | { burn: { asset: number; units: bigint } }
   | { schedule: { asset: number; to: string; units: bigint; at_ms: bigint } };
 export type AssetsAssetCreated = { asset: number };
-export type ChannelsPeer = { chain: Uint8Array; epoch: bigint; validators: Array<Uint8Array>; asset: number; is_voucher: boolean; locked: bigint };
-export type ChannelsTransfer = { id: bigint; peer: Uint8Array; from: string; to: string; units: bigint; is_return: boolean; deadline_ms: bigint };
 export type ChannelsSide =
   | { lock: { asset: number } }
   | { vouchers: { symbol: string; decimals: number } };
@@ -59,11 +57,13 @@ export type ChannelsAct =
   | { send: { peer: Uint8Array; to: string; units: bigint; timeout_ms: bigint; reference: string } }
   | { claim: { peer: Uint8Array; id: bigint; proof: Uint8Array } }
   | { settle: { id: bigint; proof: Uint8Array } };
+export type ChannelsTransfer = { id: bigint; peer: Uint8Array; from: string; to: string; units: bigint; is_return: boolean; deadline_ms: bigint };
 export type ChannelsEvent =
   | { sent: ChannelsTransfer }
   | { claimed: ChannelsTransfer }
   | { delivered: ChannelsTransfer }
   | { refunded: ChannelsTransfer };
+export type ChannelsPeer = { chain: Uint8Array; epoch: bigint; validators: Array<Uint8Array>; asset: number; is_voucher: boolean; locked: bigint };
 export type CouncilReady = { key: Uint8Array; epoch: bigint; address: string; signature: Uint8Array };
 export type CouncilSupport = { key: Uint8Array; newest: number; signature: Uint8Array };
 export type CouncilAct =
@@ -97,6 +97,14 @@ export type DutiesAct =
   | { evidence: Uint8Array };
 export type DutiesEquivocation = { epoch: bigint; validator: number };
 export type EquityIncome = { dividends: bigint; buyback: bigint; treasury: bigint; claimed: bigint };
+export type EquityBeneficiaries = { financing: string; community: string; research: string; business: string; marketing: string; team: string };
+export type EquityCommittee = { keys: Array<Uint8Array>; threshold: number };
+export type EquityAct =
+  | { create: { symbol: string; beneficiaries: EquityBeneficiaries; committee: EquityCommittee } }
+  | "list"
+  | "claim"
+  | { spend: { asset: number; to: string; units: bigint } }
+  | { set_committee: EquityCommittee };
 export type EquityAllocation =
   | "financing"
   | "community"
@@ -107,14 +115,6 @@ export type EquityAllocation =
   | "team"
   | "validators";
 export type EquityGrant = { allocation: EquityAllocation; beneficiary: string; released: bigint };
-export type EquityBeneficiaries = { financing: string; community: string; research: string; business: string; marketing: string; team: string };
-export type EquityCommittee = { keys: Array<Uint8Array>; threshold: number };
-export type EquityAct =
-  | { create: { symbol: string; beneficiaries: EquityBeneficiaries; committee: EquityCommittee } }
-  | "list"
-  | "claim"
-  | { spend: { asset: number; to: string; units: bigint } }
-  | { set_committee: EquityCommittee };
 export type ExchangeFeeMode =
   | "settled"
   | "spread";
@@ -262,7 +262,6 @@ export type MembersStatus =
   | "active"
   | "suspended"
   | "revoked";
-export type MembersMember = { account: string; id: number; name: string; roles: Array<MembersRole>; status: MembersStatus; deposit: bigint };
 export type MembersRight =
   | "till"
   | "finance";
@@ -271,10 +270,10 @@ export type MembersAct =
   | { set_status: { account: string; status: MembersStatus } }
   | { delegate: { account: string; right: MembersRight; daily_limit: bigint } }
   | { dismiss: { account: string } };
+export type MembersMember = { account: string; id: number; name: string; roles: Array<MembersRole>; status: MembersStatus; deposit: bigint };
 export type MembersEvent =
   | { member: MembersMember }
   | { staff: { merchant: string; account: string; right: MembersRight | null } };
-export type PaymentsReferenced = { content: Uint8Array; transaction: string; height: bigint; hold: bigint | null };
 export type PaymentsNote = { memo: string; reference: string };
 export type PaymentsAct =
   | { transfer: { asset: number; to: string; units: bigint; note: PaymentsNote } }
@@ -282,6 +281,7 @@ export type PaymentsAct =
   | { hold: { asset: number; to: string; units: bigint; duration_ms: bigint; note: PaymentsNote } }
   | { capture: { hold: bigint; units: bigint } }
   | { void: { hold: bigint } };
+export type PaymentsReferenced = { content: Uint8Array; transaction: string; height: bigint; hold: bigint | null };
 export type PaymentsEvent =
   | { repeated: PaymentsReferenced };
 export type PointsCustomer =
@@ -308,14 +308,14 @@ export type PointsEvent =
 export type PointsProgram = { merchant: string; asset: number; decimals: number; fingerprint: Uint8Array; held: bigint; debt: bigint };
 export type PointsCard = { balance: bigint; debt: bigint; account: string | null; forwarded: bigint; offered: string | null };
 export type PointsRecorded = { content: Uint8Array; transaction: string; height: bigint; customer: PointsCustomer; reversible: bigint | null };
-export type PrivateCollection = { number: number; owner: string; bucket: string; members: Array<string> };
-export type PrivatePrivateRecord = { collection: string; id: Uint8Array; author: string; time_ms: bigint; purged_ms: bigint | null };
 export type PrivateAct =
   | { register: { key: Uint8Array } }
   | { create: { collection: string; bucket: string } }
   | { set_member: { collection: string; account: string; is_member: boolean } }
   | { commit: { collection: string; id: Uint8Array } }
   | { purge: { collection: string; id: Uint8Array } };
+export type PrivateCollection = { number: number; owner: string; bucket: string; members: Array<string> };
+export type PrivatePrivateRecord = { collection: string; id: Uint8Array; author: string; time_ms: bigint; purged_ms: bigint | null };
 export type RecordsRecord = { topic: string; data: Uint8Array };
 export type RecordsRecorded = { transaction: string };
 export type ReserveListing = { merchant: string; asset: number; ceiling: bigint; haircut_bps: number; points: bigint; minted: bigint };
@@ -370,13 +370,13 @@ export type SettlementPeriod = { merchant: string; name: string; number: number;
 export type SettlementDeposit = { required: bigint; cover_by_ms: bigint | null; withheld: bigint; volumes: Array<bigint>; fee_remainder: bigint; open: SettlementPeriod };
 export type SettlementRuling = { arbiter: string; refund: bigint; reason: string };
 export type SettlementStatement = { period: SettlementPeriod; hash: Uint8Array; pay_at_ms: bigint; dispute: string | null; ruling: SettlementRuling | null; paid: bigint | null };
-export type ShieldedPool = { asset: number; auditor: string | null; total: bigint };
 export type ShieldedOutput = { owner: string; commitment: Uint8Array; for_owner: Uint8Array; for_auditor: Uint8Array };
-export type ShieldedHiddenNote = { id: bigint; asset: number; from: string; output: ShieldedOutput };
 export type ShieldedMove = { asset: number; spend: Array<bigint>; shield: bigint; outputs: Array<ShieldedOutput>; unshield: bigint; offset: Uint8Array; auditor: string | null; reference: string; proof: Uint8Array };
 export type ShieldedAct =
   | { enable: { asset: number; auditor: string | null } }
   | { move: ShieldedMove };
+export type ShieldedPool = { asset: number; auditor: string | null; total: bigint };
+export type ShieldedHiddenNote = { id: bigint; asset: number; from: string; output: ShieldedOutput };
 export type Action =
   | { assets: AssetsAct }
   | { records: RecordsRecord }
@@ -446,11 +446,11 @@ export interface Types {
   Hold: Hold;
   AssetsAct: AssetsAct;
   AssetsAssetCreated: AssetsAssetCreated;
-  ChannelsPeer: ChannelsPeer;
-  ChannelsTransfer: ChannelsTransfer;
   ChannelsSide: ChannelsSide;
   ChannelsAct: ChannelsAct;
+  ChannelsTransfer: ChannelsTransfer;
   ChannelsEvent: ChannelsEvent;
+  ChannelsPeer: ChannelsPeer;
   CouncilReady: CouncilReady;
   CouncilSupport: CouncilSupport;
   CouncilAct: CouncilAct;
@@ -467,11 +467,11 @@ export interface Types {
   DutiesAct: DutiesAct;
   DutiesEquivocation: DutiesEquivocation;
   EquityIncome: EquityIncome;
-  EquityAllocation: EquityAllocation;
-  EquityGrant: EquityGrant;
   EquityBeneficiaries: EquityBeneficiaries;
   EquityCommittee: EquityCommittee;
   EquityAct: EquityAct;
+  EquityAllocation: EquityAllocation;
+  EquityGrant: EquityGrant;
   ExchangeFeeMode: ExchangeFeeMode;
   ExchangeAct: ExchangeAct;
   ExchangePosted: ExchangePosted;
@@ -529,13 +529,13 @@ export interface Types {
   MarketAuction: MarketAuction;
   MembersRole: MembersRole;
   MembersStatus: MembersStatus;
-  MembersMember: MembersMember;
   MembersRight: MembersRight;
   MembersAct: MembersAct;
+  MembersMember: MembersMember;
   MembersEvent: MembersEvent;
-  PaymentsReferenced: PaymentsReferenced;
   PaymentsNote: PaymentsNote;
   PaymentsAct: PaymentsAct;
+  PaymentsReferenced: PaymentsReferenced;
   PaymentsEvent: PaymentsEvent;
   PointsCustomer: PointsCustomer;
   PointsChange: PointsChange;
@@ -545,9 +545,9 @@ export interface Types {
   PointsProgram: PointsProgram;
   PointsCard: PointsCard;
   PointsRecorded: PointsRecorded;
+  PrivateAct: PrivateAct;
   PrivateCollection: PrivateCollection;
   PrivatePrivateRecord: PrivatePrivateRecord;
-  PrivateAct: PrivateAct;
   RecordsRecord: RecordsRecord;
   RecordsRecorded: RecordsRecorded;
   ReserveListing: ReserveListing;
@@ -569,11 +569,11 @@ export interface Types {
   SettlementDeposit: SettlementDeposit;
   SettlementRuling: SettlementRuling;
   SettlementStatement: SettlementStatement;
-  ShieldedPool: ShieldedPool;
   ShieldedOutput: ShieldedOutput;
-  ShieldedHiddenNote: ShieldedHiddenNote;
   ShieldedMove: ShieldedMove;
   ShieldedAct: ShieldedAct;
+  ShieldedPool: ShieldedPool;
+  ShieldedHiddenNote: ShieldedHiddenNote;
 }
 
 /** The key and the value of each table. */
@@ -702,8 +702,6 @@ export const LAYOUTS: Record<string, Layout> = {
         "schedule": ["struct", {"asset": "u32", "to": "account", "units": "u64", "at_ms": "u64"}],
     }],
     "AssetsAssetCreated": ["struct", {"asset": "u32"}],
-    "ChannelsPeer": ["struct", {"chain": ["fixed", 32], "epoch": "u64", "validators": ["list", ["fixed", 32]], "asset": "u32", "is_voucher": "bool", "locked": "u64"}],
-    "ChannelsTransfer": ["struct", {"id": "u64", "peer": ["fixed", 32], "from": "account", "to": "account", "units": "u64", "is_return": "bool", "deadline_ms": "u64"}],
     "ChannelsSide": ["enum", {
         "lock": ["struct", {"asset": "u32"}],
         "vouchers": ["struct", {"symbol": "string", "decimals": "u8"}],
@@ -715,12 +713,14 @@ export const LAYOUTS: Record<string, Layout> = {
         "claim": ["struct", {"peer": ["fixed", 32], "id": "u64", "proof": "bytes"}],
         "settle": ["struct", {"id": "u64", "proof": "bytes"}],
     }],
+    "ChannelsTransfer": ["struct", {"id": "u64", "peer": ["fixed", 32], "from": "account", "to": "account", "units": "u64", "is_return": "bool", "deadline_ms": "u64"}],
     "ChannelsEvent": ["enum", {
         "sent": "ChannelsTransfer",
         "claimed": "ChannelsTransfer",
         "delivered": "ChannelsTransfer",
         "refunded": "ChannelsTransfer",
     }],
+    "ChannelsPeer": ["struct", {"chain": ["fixed", 32], "epoch": "u64", "validators": ["list", ["fixed", 32]], "asset": "u32", "is_voucher": "bool", "locked": "u64"}],
     "CouncilReady": ["struct", {"key": ["fixed", 32], "epoch": "u64", "address": "string", "signature": ["fixed", 64]}],
     "CouncilSupport": ["struct", {"key": ["fixed", 32], "newest": "u16", "signature": ["fixed", 64]}],
     "CouncilAct": ["enum", {
@@ -758,6 +758,15 @@ export const LAYOUTS: Record<string, Layout> = {
     }],
     "DutiesEquivocation": ["struct", {"epoch": "u64", "validator": "u16"}],
     "EquityIncome": ["struct", {"dividends": "u64", "buyback": "u64", "treasury": "u64", "claimed": "u64"}],
+    "EquityBeneficiaries": ["struct", {"financing": "account", "community": "account", "research": "account", "business": "account", "marketing": "account", "team": "account"}],
+    "EquityCommittee": ["struct", {"keys": ["list", ["fixed", 32]], "threshold": "u8"}],
+    "EquityAct": ["enum", {
+        "create": ["struct", {"symbol": "string", "beneficiaries": "EquityBeneficiaries", "committee": "EquityCommittee"}],
+        "list": "unit",
+        "claim": "unit",
+        "spend": ["struct", {"asset": "u32", "to": "account", "units": "u64"}],
+        "set_committee": "EquityCommittee",
+    }],
     "EquityAllocation": ["enum", {
         "financing": "unit",
         "community": "unit",
@@ -769,15 +778,6 @@ export const LAYOUTS: Record<string, Layout> = {
         "validators": "unit",
     }],
     "EquityGrant": ["struct", {"allocation": "EquityAllocation", "beneficiary": "account", "released": "u64"}],
-    "EquityBeneficiaries": ["struct", {"financing": "account", "community": "account", "research": "account", "business": "account", "marketing": "account", "team": "account"}],
-    "EquityCommittee": ["struct", {"keys": ["list", ["fixed", 32]], "threshold": "u8"}],
-    "EquityAct": ["enum", {
-        "create": ["struct", {"symbol": "string", "beneficiaries": "EquityBeneficiaries", "committee": "EquityCommittee"}],
-        "list": "unit",
-        "claim": "unit",
-        "spend": ["struct", {"asset": "u32", "to": "account", "units": "u64"}],
-        "set_committee": "EquityCommittee",
-    }],
     "ExchangeFeeMode": ["enum", {
         "settled": "unit",
         "spread": "unit",
@@ -944,7 +944,6 @@ export const LAYOUTS: Record<string, Layout> = {
         "suspended": "unit",
         "revoked": "unit",
     }],
-    "MembersMember": ["struct", {"account": "account", "id": "u32", "name": "string", "roles": ["list", "MembersRole"], "status": "MembersStatus", "deposit": "u64"}],
     "MembersRight": ["enum", {
         "till": "unit",
         "finance": "unit",
@@ -955,11 +954,11 @@ export const LAYOUTS: Record<string, Layout> = {
         "delegate": ["struct", {"account": "account", "right": "MembersRight", "daily_limit": "u64"}],
         "dismiss": ["struct", {"account": "account"}],
     }],
+    "MembersMember": ["struct", {"account": "account", "id": "u32", "name": "string", "roles": ["list", "MembersRole"], "status": "MembersStatus", "deposit": "u64"}],
     "MembersEvent": ["enum", {
         "member": "MembersMember",
         "staff": ["struct", {"merchant": "account", "account": "account", "right": ["option", "MembersRight"]}],
     }],
-    "PaymentsReferenced": ["struct", {"content": ["fixed", 32], "transaction": "id", "height": "u64", "hold": ["option", "u64"]}],
     "PaymentsNote": ["struct", {"memo": "string", "reference": "string"}],
     "PaymentsAct": ["enum", {
         "transfer": ["struct", {"asset": "u32", "to": "account", "units": "u64", "note": "PaymentsNote"}],
@@ -968,6 +967,7 @@ export const LAYOUTS: Record<string, Layout> = {
         "capture": ["struct", {"hold": "u64", "units": "u64"}],
         "void": ["struct", {"hold": "u64"}],
     }],
+    "PaymentsReferenced": ["struct", {"content": ["fixed", 32], "transaction": "id", "height": "u64", "hold": ["option", "u64"]}],
     "PaymentsEvent": ["enum", {
         "repeated": "PaymentsReferenced",
     }],
@@ -999,8 +999,6 @@ export const LAYOUTS: Record<string, Layout> = {
     "PointsProgram": ["struct", {"merchant": "account", "asset": "u32", "decimals": "u8", "fingerprint": ["fixed", 32], "held": "u64", "debt": "u64"}],
     "PointsCard": ["struct", {"balance": "u64", "debt": "u64", "account": ["option", "account"], "forwarded": "u64", "offered": ["option", "account"]}],
     "PointsRecorded": ["struct", {"content": ["fixed", 32], "transaction": "id", "height": "u64", "customer": "PointsCustomer", "reversible": ["option", "u64"]}],
-    "PrivateCollection": ["struct", {"number": "u32", "owner": "account", "bucket": "string", "members": ["list", "account"]}],
-    "PrivatePrivateRecord": ["struct", {"collection": "string", "id": ["fixed", 32], "author": "account", "time_ms": "u64", "purged_ms": ["option", "u64"]}],
     "PrivateAct": ["enum", {
         "register": ["struct", {"key": ["fixed", 32]}],
         "create": ["struct", {"collection": "string", "bucket": "string"}],
@@ -1008,6 +1006,8 @@ export const LAYOUTS: Record<string, Layout> = {
         "commit": ["struct", {"collection": "string", "id": ["fixed", 32]}],
         "purge": ["struct", {"collection": "string", "id": ["fixed", 32]}],
     }],
+    "PrivateCollection": ["struct", {"number": "u32", "owner": "account", "bucket": "string", "members": ["list", "account"]}],
+    "PrivatePrivateRecord": ["struct", {"collection": "string", "id": ["fixed", 32], "author": "account", "time_ms": "u64", "purged_ms": ["option", "u64"]}],
     "RecordsRecord": ["struct", {"topic": "string", "data": "bytes"}],
     "RecordsRecorded": ["struct", {"transaction": "id"}],
     "ReserveListing": ["struct", {"merchant": "account", "asset": "u32", "ceiling": "u64", "haircut_bps": "u16", "points": "u64", "minted": "u64"}],
@@ -1067,14 +1067,14 @@ export const LAYOUTS: Record<string, Layout> = {
     "SettlementDeposit": ["struct", {"required": "u64", "cover_by_ms": ["option", "u64"], "withheld": "u64", "volumes": ["array", "u64", 3], "fee_remainder": "u64", "open": "SettlementPeriod"}],
     "SettlementRuling": ["struct", {"arbiter": "account", "refund": "u64", "reason": "string"}],
     "SettlementStatement": ["struct", {"period": "SettlementPeriod", "hash": ["fixed", 32], "pay_at_ms": "u64", "dispute": ["option", "string"], "ruling": ["option", "SettlementRuling"], "paid": ["option", "u64"]}],
-    "ShieldedPool": ["struct", {"asset": "u32", "auditor": ["option", "account"], "total": "u64"}],
     "ShieldedOutput": ["struct", {"owner": "account", "commitment": ["fixed", 32], "for_owner": "bytes", "for_auditor": "bytes"}],
-    "ShieldedHiddenNote": ["struct", {"id": "u64", "asset": "u32", "from": "account", "output": "ShieldedOutput"}],
     "ShieldedMove": ["struct", {"asset": "u32", "spend": ["list", "u64"], "shield": "u64", "outputs": ["list", "ShieldedOutput"], "unshield": "u64", "offset": ["fixed", 32], "auditor": ["option", "account"], "reference": "string", "proof": "bytes"}],
     "ShieldedAct": ["enum", {
         "enable": ["struct", {"asset": "u32", "auditor": ["option", "account"]}],
         "move": "ShieldedMove",
     }],
+    "ShieldedPool": ["struct", {"asset": "u32", "auditor": ["option", "account"], "total": "u64"}],
+    "ShieldedHiddenNote": ["struct", {"id": "u64", "asset": "u32", "from": "account", "output": "ShieldedOutput"}],
 };
 
 /** The number of each module, and the layouts of its actions and events. */
@@ -1204,67 +1204,67 @@ export const RESULT_CODES: Partial<Record<number, [string, string]>> = {
     802: ["no_effect", "the council has suspended or revoked the member"],
     803: ["no_effect", "only the merchant, or its staff with the necessary right, may do this"],
     804: ["daily_limit", "this exceeds the staff key's daily limit; the merchant can raise it"],
-    900: ["no_effect", "the merchant has not created its points (`wmall points create`)"],
+    900: ["no_effect", "the merchant has not created its points"],
     901: ["no_effect", "the merchant already has its points"],
     902: ["reference_used", "the merchant has used this reference for a different entry"],
     903: ["no_effect", "the merchant has no award with this reference"],
     904: ["no_effect", "this would reverse more points than the sale awarded"],
     905: ["no_effect", "the member number has too few points; a linked wallet must return them first"],
     906: ["no_effect", "the merchant has not offered or linked a member number to this account"],
-    1000: ["no_effect", "the council has not created POINT yet (`wmall reserve open`)"],
+    1000: ["no_effect", "the council has not created POINT yet"],
     1001: ["no_effect", "POINT already exists"],
     1002: ["no_effect", "this exceeds the gateway's limit per deposit or per day (reserve.max_deposit, reserve.daily_limit)"],
-    1003: ["no_effect", "the gateway has not attested that much money; withdraw less, or choose another gateway"],
+    1003: ["no_effect", "the gateway has not attested that much money"],
     1004: ["no_effect", "the gateway has no such open withdrawal; it may have been decided, or have expired"],
     1005: ["no_effect", "the council has not listed these points in the basket"],
     1006: ["no_effect", "this would mint more POINT against these points than their ceiling allows"],
     1007: ["no_effect", "these points in the basket are worth less than the POINT minted against them"],
     1008: ["no_effect", "the basket has too few of these points"],
-    1100: ["no_effect", "the merchant has not posted a rate (`wmall exchange rate`)"],
+    1100: ["no_effect", "the merchant has not posted a rate"],
     1101: ["stale_rate", "the merchant's rate has expired; the merchant must post it again"],
     1102: ["no_effect", "the rate would change too much within a day (exchange.max_change_bps, by default 20%)"],
-    1103: ["no_effect", "the rate has changed 48 times within a day; try later"],
+    1103: ["no_effect", "the rate has changed 48 times within a day"],
     1104: ["slippage", "the result would be worse than the trade's limit; get a new quote"],
     1105: ["no_effect", "the trade is too small to yield anything"],
-    1200: ["no_effect", "the merchant has not paid its deposit yet (`wmall settlement deposit`)"],
+    1200: ["no_effect", "the merchant has not paid its deposit yet"],
     1201: ["empty_deposit", "the merchant's deposit does not cover this trade; sell fewer points, or try later"],
-    1202: ["deposit_overdue", "the merchant has not covered the shortfall of its deposit (`wmall settlement deposit`)"],
+    1202: ["deposit_overdue", "the merchant has not covered the shortfall of its deposit"],
     1203: ["no_effect", "the deposit would be below its requirement"],
     1204: ["no_effect", "the statement is not closed, is already disputed, or its dispute window has ended"],
     1205: ["no_effect", "the statement has no open dispute"],
     1206: ["no_effect", "an arbiter cannot rule on its own statement"],
-    1300: ["no_effect", "the council has not created WMALL yet (`wmall equity create`)"],
+    1300: ["no_effect", "the council has not created WMALL yet"],
     1301: ["no_effect", "WMALL already exists"],
-    1302: ["no_effect", "the council has not declared the listing of WMALL yet (`wmall equity list`)"],
+    1302: ["no_effect", "the council has not declared the listing of WMALL yet"],
     1303: ["no_effect", "WMALL is already listed"],
     1304: ["no_effect", "no dividends have accrued to this account since its last claim"],
     1400: ["no_effect", "this account has no rewards to claim; they become claimable when their period is paid"],
-    1401: ["no_effect", "only an attestor may report on the store (`wmall equity attestors`)"],
+    1401: ["no_effect", "only an attestor may report on the store"],
     1402: ["no_effect", "a report must be on the period that ended last"],
     1403: ["no_effect", "a disk's signature is invalid, dated in the future, or older than its last registration"],
     1500: ["no_effect", "only WMALL and merchants' points are traded on the market"],
-    1501: ["no_effect", "an account has at most 16 open orders, and a market maker 128; cancel one first"],
+    1501: ["no_effect", "an account has at most 16 open orders, and a market maker 128"],
     1502: ["no_effect", "this side of the book is full; an order must be better and as large as one in it, and outlast the next auction"],
     1503: ["no_effect", "the sender has no such open order; it may have traded, expired or been displaced"],
     1504: ["no_effect", "the treasury has made no offer, or WMALL has not traded for a day"],
     1505: ["no_effect", "this exceeds the treasury's daily limit or its funds"],
     1506: ["no_effect", "the other party must sign a swap, and it cannot have a sponsor"],
     1507: ["no_effect", "the order has displaced another one, so it cannot be cancelled before the next auction"],
-    1600: ["no_effect", "the council has handed its powers to the association; use `wmall gov propose`"],
-    1601: ["no_effect", "the council has not handed its powers to the association (`wmall gov hand-over`)"],
-    1602: ["no_effect", "the member has no weight in this vote: it must lock WMALL (`wmall gov lock`), or its group changed during the vote"],
+    1600: ["no_effect", "the council has handed its powers to the association"],
+    1601: ["no_effect", "the council has not handed its powers to the association"],
+    1602: ["no_effect", "the member has no weight in this vote: it has locked no WMALL, or its group changed during the vote"],
     1603: ["no_effect", "a candidate's stake stays locked until it has retired and its seat has ended"],
     1604: ["no_effect", "the node's statement is for another member or chain, or its key belongs to another member or has equivocated"],
     1605: ["no_effect", "the member has a validator; it must retire, and its seat must end first"],
-    1606: ["no_effect", "the member is not a candidate (`wmall gov show`)"],
+    1606: ["no_effect", "the member is not a candidate"],
     1607: ["no_effect", "there are already 100 candidates"],
-    1608: ["no_effect", "no election is open; `wmall gov show` has the date of the next one"],
+    1608: ["no_effect", "no election is open"],
     1609: ["no_effect", "the roll call has ended, or the validator has answered it"],
     1610: ["no_effect", "too many proposals are in their vote: 4 of this proposer, or 64 in all"],
     1611: ["no_effect", "there is no such proposal, or its vote has ended"],
     1612: ["no_effect", "only the seats vote on a protocol matter, with the member's or the validator's key"],
-    1700: ["no_effect", "the merchant has not opened a shop (`wmall mall open`)"],
-    1701: ["no_effect", "the shop is closed, or its stake is too low; the merchant can run `wmall mall open`"],
+    1700: ["no_effect", "the merchant has not opened a shop"],
+    1701: ["no_effect", "the shop is closed, or its stake is too low"],
     1702: ["no_effect", "the shop does not sell this product or variant"],
     1703: ["out_of_stock", "too few units are in stock"],
     1704: ["no_effect", "the order exceeds a variant's limit per buyer"],
@@ -1277,27 +1277,162 @@ export const RESULT_CODES: Partial<Record<number, [string, string]>> = {
     1711: ["no_effect", "the shop still has open orders, so its stake cannot be withdrawn yet"],
     1712: ["no_effect", "the bid is too low"],
     1713: ["no_effect", "no finished report with a large enough group ends at this time"],
-    1714: ["no_effect", "another product of the shop has this SKU; delist it first"],
-    1800: ["no_effect", "the council has not connected that chain (`wmall bridge connect`)"],
+    1714: ["no_effect", "another product of the shop has this SKU"],
+    1800: ["no_effect", "the council has not connected that chain"],
     1801: ["no_effect", "the other chain's validators have not certified this"],
     1802: ["no_effect", "the transfer has already been claimed or settled"],
     1803: ["no_effect", "the transfer's deadline has passed, so it can only be refunded"],
     1804: ["no_effect", "the transfer can still be claimed"],
     1805: ["no_effect", "the other chain would take more than is locked for it"],
-    1900: ["no_effect", "the account has no reader key; it must run `wmall private register` first"],
+    1900: ["no_effect", "the account has no reader key"],
     1901: ["no_effect", "there is no such collection or record"],
     1902: ["no_effect", "only a member can add a record, its author or the owner purge it, and the owner choose members"],
     1903: ["no_effect", "another collection has this name, or another record this id"],
     2000: ["no_effect", "the account is not an issuer of credentials"],
     2001: ["no_effect", "the issuer, application or purpose exists, and cannot be replaced"],
-    2002: ["no_effect", "the holder has not applied to this issuer (`wmall credential apply`)"],
+    2002: ["no_effect", "the holder has not applied to this issuer"],
     2003: ["no_effect", "the purpose does not exist, or has closed"],
     2004: ["no_effect", "the credential is for another week, issuer or attribute than the purpose requires"],
-    2005: ["no_effect", "the account is not this week's session of a pseudonym (`wmall credential enrol`)"],
+    2005: ["no_effect", "the account is not this week's session of a pseudonym"],
     2006: ["no_effect", "this pseudonym has already voted"],
-    2100: ["no_effect", "the asset's issuer has not allowed hidden amounts (`wmall hidden enable`)"],
+    2100: ["no_effect", "the asset's issuer has not allowed hidden amounts"],
     2101: ["no_effect", "a note is already spent, or is not the sender's"],
     2102: ["no_effect", "the inputs and the outputs do not add up"],
     2103: ["no_effect", "the asset's auditor must sign too"],
     2104: ["no_effect", "the pool holds less than would be taken out"],
+};
+
+/** The name and the hint of each result code. */
+export const RESULT_NAMES: Partial<Record<number, [string, string]>> = {
+    1: ["cannot_pay_fee", "add funds, or use a sponsor"],
+    2: ["out_of_work", "send several smaller transactions"],
+    3: ["forbidden", "check that every account that pays has signed"],
+    4: ["reserved_account", "check the recipient's address"],
+    5: ["frozen", "ask the asset's issuer to lift the freeze"],
+    6: ["above_cap", "issue less; `wmall asset show` shows the supply and the cap"],
+    7: ["not_permitted", "add a sponsor that has a permit, or ask the council for one"],
+    8: ["unknown_hold", "check the hold's number"],
+    9: ["bad_symbol", "choose another symbol"],
+    10: ["symbol_taken", "choose another symbol"],
+    11: ["bad_proof", "create the transaction again, and do not change it afterwards"],
+    16: ["unknown_module", "check the chain's protocol version with `wmall chain status`"],
+    17: ["malformed", "encode the action with an SDK that matches the chain's protocol"],
+    18: ["out_of_bounds", "correct the value; docs/limits.md has the limits"],
+    19: ["unknown_asset", "`wmall asset ls` lists the assets"],
+    20: ["insufficient_balance", "lower the amount, or add funds; `wmall chain account` shows the balances"],
+    21: ["overflow", "lower the amount"],
+    22: ["not_issuer", "sign with the issuer's key; `wmall asset show` names the issuer"],
+    23: ["bad_keys", "give distinct keys, and a threshold between 1 and their number"],
+    24: ["not_council", "draft a decision, and have the council sign it"],
+    25: ["not_validator", "sign with a validator's key; `wmall chain seats` lists the validators"],
+    26: ["not_ready", "have the validator run `wmall chain ready` again"],
+    27: ["change_due", "try again once the next epoch has started"],
+    28: ["bad_evidence", "submit evidence from a recent epoch of this chain"],
+    29: ["too_soon", "try again in ten minutes"],
+    400: ["unsupported_protocol", "upgrade the validators; `wmall chain status` shows their releases"],
+    600: ["not_freezable", "create a new asset with `wmall asset create --freezable`"],
+    601: ["has_symbol", "use the symbol that `wmall asset show` prints"],
+    700: ["reference_used", "`wmall chain reference` shows its first use; choose another reference"],
+    701: ["not_payee", "sign with the payee's key, or wait until the hold expires"],
+    800: ["not_member", "`wmall member ls` lists the members"],
+    801: ["wrong_role", "ask the council to admit the member with that role (`wmall member admit`)"],
+    802: ["member_not_active", "ask the council to reinstate the member"],
+    803: ["no_right", "sign with the merchant's key; `wmall member staff ls` shows the staff's rights"],
+    804: ["daily_limit", "`wmall member staff ls` shows the limit and today's use"],
+    900: ["no_points", "the merchant runs `wmall points create`"],
+    901: ["has_points", "`wmall points show` shows them"],
+    902: ["entry_conflict", "`wmall chain reference` shows its first use; choose another reference"],
+    903: ["unknown_sale", "give the reference under which the points were awarded"],
+    904: ["above_sale", "reverse fewer points, or leave out the amount to reverse all that remain"],
+    905: ["too_few_points", "`wmall points balance` shows the member number's points"],
+    906: ["no_link", "ask the merchant to offer the link first"],
+    1000: ["no_point", "the council runs `wmall reserve open`"],
+    1001: ["has_point", "`wmall reserve show` shows it"],
+    1002: ["above_gateway_limit", "attest a smaller amount, or wait for the next UTC day"],
+    1003: ["not_attested", "withdraw less, or choose another gateway"],
+    1004: ["unknown_withdrawal", "`wmall reserve withdrawals` lists the open withdrawals"],
+    1005: ["not_in_basket", "the council lists them with `wmall reserve list`"],
+    1006: ["above_ceiling", "mint less; `wmall reserve show` shows the ceiling"],
+    1007: ["underbacked", "wait until their rate recovers; `wmall reserve show` shows their value"],
+    1008: ["too_few_in_basket", "redeem fewer points; `wmall reserve show` shows the basket"],
+    1100: ["no_rate", "the merchant runs `wmall exchange rate`"],
+    1101: ["stale_rate", "`wmall points show` shows the merchant's rate and deposit"],
+    1102: ["steep_rate_change", "change the rate in smaller steps, over several days"],
+    1103: ["too_many_rate_changes", "try later"],
+    1104: ["slippage", "`wmall exchange quote` shows the current result"],
+    1105: ["trade_too_small", "trade a larger amount"],
+    1200: ["no_deposit", "the merchant runs `wmall settlement deposit`"],
+    1201: ["empty_deposit", "`wmall points show` shows the merchant's rate and deposit"],
+    1202: ["deposit_overdue", "the merchant runs `wmall settlement deposit`; `wmall points show` shows the shortfall"],
+    1203: ["below_required_deposit", "deposit more, or withdraw less"],
+    1204: ["not_disputable", "`wmall settlement show` shows the statement's state"],
+    1205: ["not_disputed", "check the merchant and the number of the statement"],
+    1206: ["own_dispute", "ask another arbiter to rule"],
+    1300: ["no_wmall", "the council runs `wmall equity create`"],
+    1301: ["has_wmall", "`wmall equity show` shows it"],
+    1302: ["not_listed", "the council runs `wmall equity list`"],
+    1303: ["already_listed", "`wmall equity show` shows the date of the listing"],
+    1304: ["no_dividend", "claim again after the next split of the income"],
+    1400: ["no_reward", "claim again after the period is paid"],
+    1401: ["not_attestor", "sign with an attestor's key; the council appoints them with `wmall equity attestors`"],
+    1402: ["wrong_period", "report again, on the period that ended last"],
+    1403: ["bad_registration", "correct the node's clock, and register the disk again"],
+    1500: ["not_traded", "choose another asset, or use `wmall market swap`"],
+    1501: ["too_many_orders", "cancel one first"],
+    1502: ["book_full", "improve the price, the amount or the validity; `wmall market book` shows the book"],
+    1503: ["unknown_market_order", "`wmall market orders` lists the open orders"],
+    1504: ["no_offer", "place an order on the market instead"],
+    1505: ["offer_exhausted", "`wmall market treasury` shows what is left today"],
+    1506: ["swap_not_signed", "send the draft to the other party, who runs `wmall chain draft sign`"],
+    1507: ["order_is_firm", "cancel the order after the next auction"],
+    1600: ["needs_proposal", "use `wmall gov propose`"],
+    1601: ["no_association", "the council runs `wmall gov hand-over`"],
+    1602: ["no_weight", "lock WMALL with `wmall gov lock`"],
+    1603: ["stake_locked", "keep the stake locked, or run `wmall gov retire` first"],
+    1604: ["bad_node", "create a new statement with `wmall gov ready`"],
+    1605: ["already_candidate", "run `wmall gov retire`, and wait until the seat ends"],
+    1606: ["not_candidate", "`wmall gov show` lists the candidates"],
+    1607: ["too_many_candidates", "wait until a candidate retires"],
+    1608: ["no_election", "`wmall gov show` has the date of the next one"],
+    1609: ["roll_call_answered", "do nothing; the validator answers the next roll call by itself"],
+    1610: ["too_many_proposals", "wait until a vote ends"],
+    1611: ["proposal_not_open", "`wmall gov proposals` lists the proposals"],
+    1612: ["no_seat", "sign with the key of a member that has a seat"],
+    1700: ["no_shop", "the merchant runs `wmall mall open`"],
+    1701: ["shop_closed", "the merchant can run `wmall mall open`"],
+    1702: ["not_for_sale", "`wmall mall product` lists a product's SKUs"],
+    1703: ["out_of_stock", "`wmall mall product` shows the current stock and prices"],
+    1704: ["buyer_limit", "order fewer units"],
+    1705: ["terms_changed", "`wmall mall product` shows the current stock and prices"],
+    1706: ["unknown_order", "`wmall order ls` lists the orders"],
+    1707: ["not_party", "sign with the key of the party whose turn it is"],
+    1708: ["wrong_state", "`wmall order show` shows the order's state and deadline"],
+    1709: ["not_returnable", "`wmall order show` shows the order's lines and return periods"],
+    1710: ["already_rated", "rate another product of the order"],
+    1711: ["open_orders", "wait until the orders are closed; `wmall order ls` lists them"],
+    1712: ["low_bid", "bid more"],
+    1713: ["no_report", "choose a report that is on offer"],
+    1714: ["sku_taken", "delist it first"],
+    1800: ["unknown_peer", "the council runs `wmall bridge connect`"],
+    1801: ["not_certified", "check the other chain's configuration, and run `wmall bridge relay` again"],
+    1802: ["transfer_done", "do nothing; another relay has finished the transfer"],
+    1803: ["transfer_expired", "`wmall bridge relay` refunds the transfer"],
+    1804: ["transfer_open", "run `wmall bridge relay`, or wait for the deadline"],
+    1805: ["not_covered", "report this to both councils, because the other chain has issued too many vouchers"],
+    1900: ["no_reader_key", "it must run `wmall private register` first"],
+    1901: ["unknown_record", "check the collection's name and the record's id"],
+    1902: ["not_allowed", "sign with a key that has this right"],
+    1903: ["name_taken", "choose another name"],
+    2000: ["not_credential_issuer", "check the issuer's address"],
+    2001: ["already_exists", "use the existing one, or choose another name"],
+    2002: ["not_applied", "the holder runs `wmall credential apply`"],
+    2003: ["purpose_closed", "check the purpose's owner and name"],
+    2004: ["wrong_credential", "ask the purpose's issuer for this week's credential"],
+    2005: ["not_enrolled", "run `wmall credential enrol`"],
+    2006: ["already_voted", "do nothing; the first vote counts"],
+    2100: ["hidden_not_enabled", "the issuer runs `wmall hidden enable`"],
+    2101: ["unknown_note", "make the payment again, so that it uses the current notes"],
+    2102: ["unbalanced", "build the payment with the SDK or `wmall hidden`"],
+    2103: ["needs_auditor", "write a draft, which the auditor signs with `wmall hidden audit --sign`"],
+    2104: ["pool_empty", "report this to the asset's issuer"],
 };

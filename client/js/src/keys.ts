@@ -6,7 +6,7 @@ import { ed25519 } from "@noble/curves/ed25519.js";
 import { blake3 } from "@noble/hashes/blake3.js";
 import { randomBytes, utf8ToBytes } from "@noble/hashes/utils.js";
 import { hex } from "@scure/base";
-import { showAccount } from "./addresses.js";
+import { parseAccount, showAccount } from "./addresses.js";
 import { derive } from "./codec.js";
 import { WmallError } from "./errors.js";
 
@@ -45,6 +45,7 @@ async function readSecret(path: string, head: string, isPrivate: boolean): Promi
 export class Key {
   readonly #seed: Uint8Array;
   readonly public: Uint8Array;
+  /** The account for which the key signs. */
   readonly address: string;
 
   constructor(seed: Uint8Array) {
@@ -52,6 +53,11 @@ export class Key {
     this.#seed = Uint8Array.from(seed);
     this.public = ed25519.getPublicKey(seed);
     this.address = showAccount(derive("account", this.public));
+  }
+
+  /** Returns the key as a signer of an account that has it as a replacement. `save` stores only the key. */
+  forAccount(address: string): Key {
+    return Object.assign(new Key(this.#seed), { address: showAccount(parseAccount(address)) });
   }
 
   /** Generates a random key. */

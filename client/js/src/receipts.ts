@@ -65,10 +65,15 @@ export function transactionId(unsigned: Unsigned): string {
 /** Signs and encodes a transaction. A draft has placeholder signatures, so it cannot execute. */
 export function encodeTransaction(unsigned: Unsigned, keys: Key[], { draft = false } = {}): Uint8Array {
   const message = hex.decode(transactionId(unsigned));
-  const signatures = keys
+  const signatures = distinct(keys)
     .toSorted((one, other) => (hex.encode(one.public) < hex.encode(other.public) ? -1 : 1))
     .map((key) => ({ key: key.public, signature: draft ? new Uint8Array(64) : key.sign(message) }));
   return encode("Transaction", { unsigned, signatures });
+}
+
+/** Returns each key once, although it may sign for both the sender and the sponsor. */
+export function distinct(keys: Key[]): Key[] {
+  return [...new Map(keys.map((key) => [hex.encode(key.public), key])).values()];
 }
 
 function isRepeat(events: DecodedEvent[]): boolean {

@@ -18,7 +18,7 @@ import type { Key } from "./keys.js";
 import { listRoot } from "./merkle.js";
 import { Lagging, PAUSE_MS, Witnesses, type Network, type Peer } from "./network.js";
 import { readValue, stateKey } from "./reader.js";
-import { encodeTransaction, executed, transactionId, type Executed } from "./receipts.js";
+import { distinct, encodeTransaction, executed, transactionId, type Executed } from "./receipts.js";
 import { QUICK_CALL_MS } from "./rpc.js";
 
 const VALID_MS = 120_000;
@@ -71,7 +71,7 @@ async function prepare({ validator, status }: Peer, chain: Uint8Array, keys: Key
     valid_until_ms: BigInt(earliest + ((nextSlot() + SLOTS - (earliest % SLOTS)) % SLOTS)),
     max_fee: 0n,
     fee_payer: keys[1]?.address ?? null,
-    signatures: keys.length,
+    signatures: distinct(keys).length,
     body,
   };
   const draft = encodeTransaction(unsigned, keys, { draft: true });

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use jsonrpsee::core::client::Error as CallError;
+use jsonrpsee_client_transport::ws::WsHandshakeError;
 use jsonrpsee_ws_client::{HeaderMap, HeaderValue, WsClient, WsClientBuilder};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
@@ -143,8 +144,9 @@ impl Dialer {
             }
         };
         connected.map_err(|error| match &error {
-            // `jsonrpsee` exposes the HTTP status only in the error text.
-            CallError::Transport(why) if why.to_string().contains("401") => {
+            CallError::Transport(why)
+                if matches!(why.downcast_ref(), Some(WsHandshakeError::Rejected { status_code: 401 })) =>
+            {
                 ChainError::Denied(validator.clone())
             }
             _ => unreachable(&error),

@@ -7,6 +7,7 @@ use jsonrpsee::core::client::Error as CallError;
 use wmall_chain_base::{ApiCode, GenesisError, Hex, StatusView};
 use wmall_ledger::{Malformed, NotProven};
 use wmall_proto::Address;
+use wmall_proto::marks::Mark;
 use wmall_rbft::ValidatorSetError;
 
 /// The error returned by `ChainClient` calls.
@@ -52,12 +53,6 @@ pub enum ChainError {
     NotProven(String),
 }
 
-// These conditions share existing variants, because a new variant would break exhaustive matches in callers.
-const UNCONFIRMED: &str = "unconfirmed: ";
-const OTHER_CHAIN: &str = "the genesis belongs to another chain: ";
-const FORKED: &str = "the chain has forked: ";
-const CHANGED: &str = " changed while it was read";
-
 impl ChainError {
     /// Whether the transaction that failed with this error may still execute.
     pub fn is_in_doubt(&self) -> bool {
@@ -66,44 +61,50 @@ impl ChainError {
 
     pub(crate) fn unconfirmed(negative: &Self, witnesses: usize, needed: usize) -> Self {
         Self::NotProven(format!(
-            "{UNCONFIRMED}{negative} ({needed} validators must confirm this, and {witnesses} did)"
+            "{}{negative} ({needed} validators must confirm this, and {witnesses} did)",
+            Mark::UNCONFIRMED
         ))
     }
 
     /// Returns whether fewer than F + 1 validators reported "not found" or "rejected". Such a report may be
     /// false.
     pub fn is_unconfirmed(&self) -> bool {
-        matches!(self, Self::NotProven(why) if why.starts_with(UNCONFIRMED))
+        matches!(self, Self::NotProven(why) if Mark::UNCONFIRMED.is_on(why))
     }
 
     pub(crate) fn other_chain(genesis: &Path, own: Hex, status: &StatusView) -> Self {
-        let why = format!("{OTHER_CHAIN}it is chain {own}, but {} runs chain {}", status.name, status.chain);
+        let why = format!(
+            "{}it is chain {own}, but {} runs chain {}",
+            Mark::OTHER_CHAIN,
+            status.name,
+            status.chain
+        );
         Self::Access { path: genesis.display().to_string(), why }
     }
 
     /// Returns whether the client's genesis belongs to a different chain than the validator runs.
     pub fn is_other_chain(&self) -> bool {
-        matches!(self, Self::Access { why, .. } if why.starts_with(OTHER_CHAIN))
+        matches!(self, Self::Access { why, .. } if Mark::OTHER_CHAIN.is_on(why))
     }
 
     /// Creates an error for which [`Self::is_fork`] holds.
     pub fn forked(evidence: &str) -> Self {
-        Self::NotProven(format!("{FORKED}{evidence}"))
+        Self::NotProven(format!("{}{evidence}", Mark::FORKED))
     }
 
     /// Returns whether an audit found two conflicting certified histories.
     pub fn is_fork(&self) -> bool {
-        matches!(self, Self::NotProven(why) if why.starts_with(FORKED))
+        matches!(self, Self::NotProven(why) if Mark::FORKED.is_on(why))
     }
 
     /// Creates an error for which [`Self::is_changed`] holds.
     pub fn changed(file: &Path) -> Self {
-        Self::Access { path: file.display().to_string(), why: format!("the file{CHANGED}") }
+        Self::Access { path: file.display().to_string(), why: Mark::CHANGED.to_string() }
     }
 
     /// Returns whether an input file changed while it was being read.
     pub fn is_changed(&self) -> bool {
-        matches!(self, Self::Access { why, .. } if why.ends_with(CHANGED))
+        matches!(self, Self::Access { why, .. } if Mark::CHANGED.is_on(why))
     }
 }
 

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use wmall_proto::Address;
-use wmall_proto::health::{ACCESS_HELD, CHAIN_HALTS, CODES, Finding, GATEWAY_CHECKS, Severity};
+use wmall_proto::health::{ACCESS_HELD, CODES, Finding, GATEWAY_CHECKS, Severity, chain_halt};
 use wmall_proto::network::{CHAIN_NETWORK, STORE_NETWORK};
 
 use wmall_base::human::{show_bytes, show_ms};
@@ -311,10 +311,7 @@ pub fn chain_health(answers: &Answers) -> Vec<Finding> {
 
 /// Explains why the chain produces no blocks. Returns `None` if it is running or no validator responds.
 pub fn halt_of(answers: &Answers) -> Option<String> {
-    let findings = chain_health(answers);
-    CHAIN_HALTS
-        .iter()
-        .find_map(|code| Some(findings.iter().find(|finding| finding.code == *code)?.what.clone()))
+    chain_halt(&chain_health(answers)).map(|finding| finding.what.clone())
 }
 
 fn stopped(answers: &Answers) -> Option<String> {

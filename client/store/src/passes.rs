@@ -62,10 +62,7 @@ impl ClientInner {
                 Ok(Response::Read(reply)) => Ok(reply),
                 Ok(_) => Err(unexpected()),
                 Err(error) if !error.code.is_transient() => Err(error),
-                Err(_) => match self.read_stale(query.clone()).await {
-                    Err(error) if error.code == ErrorCode::NotFound => self.read(query).await,
-                    reply => reply,
-                },
+                Err(_) => self.read_existing(query).await,
             };
         let grant = match reply {
             Ok(QueryReply::Grant(grant)) => grant,

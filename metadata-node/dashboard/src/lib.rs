@@ -9,45 +9,34 @@
 
 mod chain;
 mod chart;
-mod document;
 mod file;
-mod form;
 mod message;
 mod network;
 mod node;
 mod objects;
 mod overview;
-mod plot;
 mod traffic;
 mod words;
 
 #[cfg(test)]
 mod tests;
 
-use askama::Template;
 use wmall_proto::status::ClusterStatus;
 
 pub use chain::{BlockFacts, Validator, ValidatorAnswer, block_page};
-pub use document::{Block, Card, Cell, Document, Frame};
 pub use file::{FileFacts, file_page};
-pub use form::{Field, Form};
 pub use message::message_page;
 pub use network::network_page;
 pub use node::node_page;
 pub use objects::{bucket_page, buckets_page};
 pub use overview::{Overview, overview_page, overview_sections};
-pub use plot::{Plot, Shape};
 pub use traffic::{TRAFFIC_SPAN_MS, Traffic};
-pub use words::at as show_time;
+use wmall_pages::render;
+pub use wmall_pages::{
+    Block, Card, Cell, Document, Field, Form, Frame, Plot, SCRIPT, SCRIPT_PATH, STYLE, STYLE_PATH, Shape,
+    show_time,
+};
 
-/// The style sheet, served at [`STYLE_PATH`].
-pub const STYLE: &str = include_str!("../assets/style.css");
-/// The live-update script, served at [`SCRIPT_PATH`].
-pub const SCRIPT: &str = include_str!("../assets/live.js");
-/// URL path of the style sheet.
-pub const STYLE_PATH: &str = "/style.css";
-/// URL path of the script.
-pub const SCRIPT_PATH: &str = "/live.js";
 /// URL path of the stream of live updates for the overview.
 pub const LIVE_PATH: &str = "/live";
 
@@ -95,9 +84,4 @@ impl Sample {
             slots: status.repair.moving + status.repair.waiting,
         }
     }
-}
-
-/// Renders a template. Its values are already strings, so rendering cannot fail.
-fn render(template: &impl Template) -> String {
-    template.render().unwrap_or_else(|error| error.to_string())
 }

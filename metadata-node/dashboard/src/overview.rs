@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use askama::Template;
 use wmall_proto::event::Event;
 use wmall_proto::grade::Grade;
-use wmall_proto::health::{CHAIN_HALTS, Finding, Severity, health_with};
+use wmall_proto::health::{Finding, Severity, chain_halt, health_with};
 use wmall_proto::job::JobView;
 use wmall_proto::status::{ClusterStatus, MemberStatus, NodeStatus};
 
@@ -80,6 +80,7 @@ struct Sections {
     /// CSS class and icon of the summary.
     state: (&'static str, &'static str),
     ratio: String,
+    fullness: String,
     level: &'static str,
     chart: Chart,
     traffic: [String; 4],
@@ -137,6 +138,7 @@ pub fn overview_sections(overview: &Overview<'_>) -> String {
         summary: headline(status, &findings),
         state: state(status.chunks.worst(), &findings),
         ratio: words::ratio(capacity.ratio_ppm),
+        fullness: capacity.fullness(),
         level: capacity.level.as_str(),
         chart: Chart::new(overview.samples, (capacity, status.forecast.as_ref()), status.now_ms),
         traffic: charts(overview.traffic, status.now_ms),
@@ -163,7 +165,7 @@ pub fn overview_sections(overview: &Overview<'_>) -> String {
 
 /// Returns the store's summary, preceded by the state of the chain if it has halted.
 fn headline(status: &ClusterStatus, findings: &[Finding]) -> String {
-    match CHAIN_HALTS.iter().find_map(|code| findings.iter().find(|finding| finding.code == *code)) {
+    match chain_halt(findings) {
         Some(halt) => format!("The chain has halted: {}. Store: {}", halt.what, status.summary),
         None => status.summary.clone(),
     }

@@ -44,7 +44,7 @@ fn overview_shows_the_status_and_loads_nothing_external() {
     let text = page(&status(), &[], 0);
     for wanted in [
         "<h1 class=\"warning\"><span aria-hidden=\"true\">▲</span> Safe: &#60;all&#62; is well",
-        "Completeness ratio: 0.60 (safe)",
+        "Completeness ratio: 0.60 (safe), 60% full",
         "<strong>10</strong> stable",
         "<strong>3</strong> warning",
         "CHUNKS_DEGRADED",
@@ -138,29 +138,4 @@ fn throughput_and_latency_follow_from_two_readings() {
     for (chart, value) in charts.iter().zip(["2.5 MiB/s", "4 per second", "3 ms", "7 ms"]) {
         assert!(chart.contains(&format!("latest value {value}")), "{value}: {chart}");
     }
-}
-
-#[test]
-fn a_document_escapes_every_text_and_has_the_same_values_as_json() {
-    let evil = "\"><script>x</script>";
-    let cell = || Cell::text(evil).link(evil);
-    let fields =
-        [Field::new("textarea", "a", "A").value(evil), Field::select("b", "B", [(evil, evil)]).value(evil)];
-    let blocks = [
-        Block::Facts(vec![("name", cell())]),
-        Block::table(("rows", ""), ["memo"], [[cell()]]),
-        Block::Notice(evil.into()),
-        Block::Code("code", evil.into()),
-        Block::Form(Form::post(evil, fields, "Go")),
-        Block::Chart(Plot {
-            key: "chart",
-            unit: evil.into(),
-            shape: Shape::Days,
-            span_ms: (0, 0),
-            series: vec![],
-        }),
-    ];
-    let document = Document::new(evil).section(evil, blocks);
-    assert!(!document.html(&Frame { footer: evil.into(), ..Frame::default() }).contains("<script"));
-    assert_eq!([&document.json()["name"], &document.json()["rows"][0]["memo"]], [evil, evil]);
 }

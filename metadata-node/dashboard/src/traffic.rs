@@ -2,7 +2,7 @@
 
 use wmall_proto::status::ClusterStatus;
 
-use crate::plot::{Plot, Shape};
+use wmall_pages::{Plot, Shape};
 
 /// The shortest time that the charts cover, in milliseconds.
 const MIN_SPAN_MS: u64 = 300_000;

@@ -1,7 +1,6 @@
 //! Formats numbers and times for display.
 
-use time::OffsetDateTime;
-use time::macros::format_description;
+pub(crate) use wmall_pages::show_time as at;
 use wmall_proto::capacity::CapacityReport;
 pub(crate) use wmall_proto::health::span;
 
@@ -19,13 +18,6 @@ pub(crate) fn bytes(bytes: u64) -> String {
 /// Formats a count with its noun: `1 file`, `2 files`.
 pub(crate) fn count(number: u64, what: &str) -> String {
     if number == 1 { format!("1 {what}") } else { format!("{number} {what}s") }
-}
-
-/// Formats milliseconds since the Unix epoch in UTC, as `2026-12-23 12:50:00`.
-pub fn at(ms: u64) -> String {
-    let time = OffsetDateTime::from_unix_timestamp((ms / 1000) as i64).ok();
-    let format = format_description!("[year]-[month]-[day] [hour]:[minute]:[second]");
-    time.and_then(|time| time.format(format).ok()).unwrap_or_else(|| "never".into())
 }
 
 /// Formats a ratio given in millionths, as `0.70`.

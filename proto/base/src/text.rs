@@ -13,10 +13,5 @@ pub fn read(path: &Path) -> io::Result<String> {
 
 /// Like [`read`], and trims every line. For keys, certificates and tokens.
 pub fn read_trimmed(path: &Path) -> io::Result<String> {
-    Ok(read(path)?
-        .trim()
-        .lines()
-        .flat_map(|line| line.split('\r'))
-        .flat_map(|line| [line.trim(), "\n"])
-        .collect())
+    Ok(wmall_proto::text::trim_lines(&read(path)?))
 }

@@ -225,12 +225,7 @@ pub(crate) fn read(folder: &Path, name: &str) -> Result<Vec<u8>, IdentityError> 
     let bytes =
         fs::read(&path).map_err(|source| IdentityError::Read { path: path.display().to_string(), source })?;
     // PEM parsers reject a byte order mark, and white space after a label.
-    let tidy = |text: String| {
-        text.lines()
-            .flat_map(|line| line.split('\r'))
-            .flat_map(|line| line.trim().bytes().chain([b'\n']))
-            .collect()
-    };
+    let tidy = |text: String| wmall_proto::text::trim_lines(&text).into_bytes();
     Ok(wmall_proto::text::decode(&bytes).map_or(bytes, tidy))
 }
 

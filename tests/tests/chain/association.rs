@@ -100,7 +100,7 @@ fn an_election_replaces_validators_while_one_winner_is_down_and_another_equivoca
     });
     cluster
         .wait_answer(&words("gov proposals 1"), "it is executed", LONG, |shown| shown["stage"] == "executed");
-    assert_says(&cluster.run(&words("gov proposals 1")), "a deposit of 200.0000 POINT");
+    assert_says(&cluster.run(&words("gov proposals 1")), "a deposit of 200 POINT");
     assert_says(&cluster.run(&["member", "ls"]), "Cakes");
 
     let (acknowledged, runtime) = (load.end().1, tokio::runtime::Runtime::new().unwrap());

@@ -28,7 +28,7 @@ fn a_new_merchant_awards_points_that_are_converted_and_withdrawn() {
         cluster,
         &words(&format!("member admit {} --name Cakes --role merchant --deposit 200", shop.address)),
     );
-    assert_says(&cluster.run(&["chain", "council", "show", &cluster.path("decision")]), "200.0000 POINT");
+    assert_says(&cluster.run(&["chain", "council", "show", &cluster.path("decision")]), "200 POINT");
     sends(&gateway, &format!("reserve attest {} --amount 300 --reference bank-1", shop.address));
     sends(&shop, "points create CAKE --decimals 1");
     fails(&shop, "settlement deposit --amount 199", "at least 200 POINT");

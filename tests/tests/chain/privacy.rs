@@ -171,7 +171,7 @@ fn a_hidden_amount_is_known_only_to_its_parties_and_the_auditor() {
     let draft = cluster.path("payment.draft");
     assert_says(&fails(&bob, "shield 5000"), "auditor must sign");
     cluster.run(&words(&format!("hidden shield 5000 --draft {draft} --key {}", bob.key)));
-    assert_says(&fails(&alice, &format!("audit {draft} --sign")), "and not this key");
+    assert_says(&fails(&alice, &format!("audit {draft} --sign")), "this key as its auditor");
     assert_eq!(
         cluster.json(&["hidden", "audit", &draft, "--sign", "--key", &auditor.key])["notes"][0]["units"],
         "5000"

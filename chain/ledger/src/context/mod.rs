@@ -73,6 +73,7 @@ pub struct Context<'a, 'b> {
     has_trespassed: bool,
     /// Why the transaction was rejected. Simulations report it; it is not part of any receipt or hash.
     reason: Option<String>,
+    details: Option<Vec<u8>>,
     /// Id of the chain.
     pub chain: ChainId,
     /// Height of the current block.
@@ -102,6 +103,7 @@ pub(crate) struct Ran {
     /// The events, or the result code of the failure.
     pub(crate) result: Result<Vec<Event>, u16>,
     pub(crate) reason: Option<String>,
+    pub(crate) details: Option<Vec<u8>>,
     pub(crate) work: u64,
 }
 
@@ -134,6 +136,7 @@ impl<'a> Call<'a> {
             work: Cell::new(0),
             has_trespassed: false,
             reason: None,
+            details: None,
             chain,
             sequence,
             time,
@@ -150,6 +153,7 @@ impl<'a> Call<'a> {
         Ran {
             result: fault.map_or(done, |fault| Err(fault as u16)).map(|()| context.events),
             reason: fault.map(|fault| fault.to_string()).or(context.reason),
+            details: context.details.filter(|_| fault.is_none()),
             work: context.work.get().min(TRANSACTION_WORK),
         }
     }
@@ -174,6 +178,12 @@ impl Context<'_, '_> {
     pub fn reject<C>(&mut self, code: C, reason: impl ToString) -> C {
         self.reason = Some(reason.to_string());
         code
+    }
+
+    /// Records a failure's data for a simulation, in the runtime's encoding. `reason` counts unless a step gave one.
+    pub fn attach_details(&mut self, details: Vec<u8>, reason: String) {
+        self.details = Some(details);
+        self.reason.get_or_insert(reason);
     }
 
     /// Records the error of a failed step as the reason. See [`Self::reject`].

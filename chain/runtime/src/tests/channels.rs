@@ -34,7 +34,7 @@ fn decide(chain: &mut Chain, body: Body) -> u16 {
     let keys = third(FeeRule::FREE).council;
     let members: Vec<u8> =
         (0..99).filter(|who| keys.keys.contains(&public(*who))).take(keys.threshold.into()).collect();
-    chain.one(chain.next((council(), 0), &members, body)).unwrap().0
+    chain.one(chain.next(council(), 0, &members, body)).unwrap().0
 }
 
 fn connect(chain: &mut Chain, peer: ChainId, side: Side) {
@@ -63,11 +63,13 @@ fn send(peer: ChainId, to: u8, units: u64, timeout_ms: u64) -> Body {
 
 #[test]
 fn a_dishonest_side_chain_gets_no_more_than_is_locked_for_it() {
-    let ([mut main, mut side], mut third) = (connected(), other(2));
+    let [mut main, mut side] = connected();
+    let mut third = other(2);
     connect(&mut main, third.id, Side::Lock { asset: POINTS });
     connect(&mut third, main.id, Side::Vouchers { symbol: "POINT".into(), decimals: 2 });
     assert_eq!([main.send(1, send(third.id, 1, 500, 999)), main.send(1, send(side.id, 1, 10, 999))], [0, 0]);
-    let (sent, peer) = (Snapshot::of(&mut main, &VALIDATORS), main.id.0.0);
+    let sent = Snapshot::of(&mut main, &VALIDATORS);
+    let peer = main.id.0.0;
     let claim =
         |id: u64| Act::Claim { peer, id, proof: sent.proof(&OUTBOX.key(&Position(id.into()))) }.body();
     assert_eq!([side.send(9, claim(0)), side.send(9, claim(1))], [1801, 0], "the first is for another chain");
@@ -83,7 +85,9 @@ fn a_dishonest_side_chain_gets_no_more_than_is_locked_for_it() {
 fn retired_validators_are_no_longer_trusted() {
     let [mut main, mut side] = connected();
     assert_eq!(main.send(1, send(side.id, 1, 10, 999)), 0);
-    let (old, peer, next) = (Snapshot::of(&mut main, &VALIDATORS), main.id.0.0, [30, 31, 32, 33]);
+    let old = Snapshot::of(&mut main, &VALIDATORS);
+    let peer = main.id.0.0;
+    let next = [30, 31, 32, 33];
     let endorsed = |change: &dyn Fn(&mut wmall_ledger::Checkpoint), by: &[u8]| {
         let mut checkpoint = old.0.checkpoint.clone();
         change(&mut checkpoint);
@@ -114,14 +118,16 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(histories() / 10))]
 
     #[test]
-    fn relays_that_lose_repeat_and_lie_conserve_value(
+    fn bridge_conserves_value_with_faulty_relays(
         steps in prop::collection::vec((0..2usize, 0..10u8, 1..3u8, 1..400u64, 0..40usize), 60..120),
     ) {
         let mut chains = connected();
-        let (mut balances, mut sent) = ([[1000u64; 3], [0; 3]], [Vec::<Sent>::new(), Vec::new()]);
+        let mut balances = [[1000u64; 3], [0; 3]];
+let mut sent = [Vec::<Sent>::new(), Vec::new()];
         let mut snapshots = chains.each_mut().map(|chain| vec![Snapshot::of(chain, &VALIDATORS)]);
         for (here, kind, who, units, pick) in steps {
-            let (there, ids) = (1 - here, chains.each_ref().map(|chain| chain.id));
+            let there = 1 - here;
+let ids = chains.each_ref().map(|chain| chain.id);
             // Most proofs are fresh, some are old, and some are signed by the wrong keys or are for another key.
             snapshots[there].push(Snapshot::of(&mut chains[there], &VALIDATORS));
             let forged = Snapshot::of(&mut chains[there], &[30, 31, 32, 33]);
@@ -139,7 +145,8 @@ proptest! {
             let recent = |count: usize| count.saturating_sub(1 + pick % 3);
             match kind {
                 0..3 => {
-                    let (to, timeout_ms) = (3 - who, 2 + 3 * pick as u64);
+                    let to = 3 - who;
+let timeout_ms = 2 + 3 * pick as u64;
                     let has = &mut balances[here][usize::from(who)];
                     prop_assert_eq!(chain.send(who, send(ids[there], to, units, timeout_ms)) == 0, units <= *has);
                     if units <= *has {

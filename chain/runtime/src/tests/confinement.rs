@@ -30,7 +30,7 @@ impl Runtime for Rogue {
 
 /// Returns the result codes of a block with one transaction of `module`, which accounts 1 and 2 sign.
 fn codes(chain: &mut Chain, module: u16, action: Action) -> Vec<u16> {
-    let transaction = chain.next((account(1), 0), &[1, 2], Body { module, payload: vec![] });
+    let transaction = chain.next(account(1), 0, &[1, 2], Body { module, payload: vec![] });
     let code = |outcome| if let Outcome::Done(receipt) = outcome { receipt.code } else { u16::MAX };
     chain.run_with(&Rogue(action), vec![transaction]).outcomes.into_iter().map(code).collect()
 }
@@ -40,7 +40,7 @@ fn take(context: &mut Context<'_, '_>, from: AccountId) {
 }
 
 #[test]
-fn a_module_touches_only_what_is_its_own_or_signed_for() {
+fn module_cannot_write_foreign_tables_or_debit_non_signers() {
     let mut chain = Chain::of(&second(FeeRule::FREE));
     let forbidden: [Action; 11] = [
         |context| take(context, account(3)),
@@ -92,7 +92,7 @@ fn work_is_limited_per_transaction_and_per_block() {
         context.put(&OWN, &Position(0), &0);
         while context.get(&OWN, &Position(0)).is_some() {}
     };
-    let next = |ahead| chain.next((account(1), ahead), &[1], Body { module: 99, payload: vec![] });
+    let next = |ahead| chain.next(account(1), ahead, &[1], Body { module: 99, payload: vec![] });
     let fitting = (BLOCK_WORK / TRANSACTION_WORK) as usize;
     let mut transactions: Vec<_> = (0..=fitting as u64).map(next).collect();
     transactions.push(chain.decision(&crate::council::Act::ModuleParameters(vec![])));

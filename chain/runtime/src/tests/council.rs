@@ -17,7 +17,7 @@ fn membership(keys: &[u8], joining: Vec<Ready>) -> Body {
 }
 
 #[test]
-fn the_council_gives_the_next_epoch_its_validators() {
+fn council_sets_the_validators_of_the_next_epoch() {
     let mut chain = Chain::free();
     let mut nonce = 0;
     let mut ask = |chain: &mut Chain, body: Body, by: &[u8]| {
@@ -30,7 +30,8 @@ fn the_council_gives_the_next_epoch_its_validators() {
         Outcome::Done(receipt) => Ok((receipt.code, change.is_some())),
         Outcome::Skipped(_, why) => Err(why),
     };
-    let (wanted, other) = ([20, 21, 22, 25], ready(&chain, 1, 25));
+    let wanted = [20, 21, 22, 25];
+    let other = ready(&chain, 1, 25);
     let joining = vec![ready(&chain, 0, 25)];
     assert_eq!(
         code(ask(&mut chain, membership(&wanted, joining.clone()), &[30])),
@@ -52,7 +53,8 @@ fn the_council_gives_the_next_epoch_its_validators() {
     let stranger = membership(&wanted, joining.clone());
     assert_eq!(chain.one(signed(chain.act(1, 0, stranger), &[1])), Ok((Code::NotCouncil as u16, 0)));
     let (outcome, change) = ask(&mut chain, membership(&wanted, joining.clone()), &[30, 32]);
-    let (asked, change) = (Sequence(chain.sequence), change.unwrap());
+    let asked = Sequence(chain.sequence);
+    let change = change.unwrap();
     assert!(matches!(outcome, Outcome::Done(receipt) if receipt.code == 0));
     assert_eq!((change.asked(), change.keys()), (asked, &wanted.map(public)[..]));
     // Only one change is allowed per epoch, and every block reports it until the epoch ends.
@@ -115,7 +117,9 @@ fn validator_system_transactions_are_free() {
         Outcome::Skipped(_, why) => Err(why),
     };
     let cast = |chain: &Chain, digest: u8, epoch: u64, who: u8| {
-        let (kind, view, sequence) = (VoteKind::Prepare, View(1), Sequence(7));
+        let kind = VoteKind::Prepare;
+        let view = View(1);
+        let sequence = Sequence(7);
         let vote = Vote { epoch: Epoch(epoch), kind, view, sequence, digest: Digest([digest; 32]) };
         vote.sign(&chain.id, Seat(u16::from(who) - 20), &Ed25519Signer(key(who)) as &dyn Signer)
     };
@@ -127,7 +131,9 @@ fn validator_system_transactions_are_free() {
     assert_eq!(code(emit(&mut chain, 20, moved.clone())), Ok((0, 0)));
     assert_eq!(code(emit(&mut chain, 8, moved.clone())), Err(Skipped::CannotPay { fee: 1 }), "it is none");
     // Evidence is recorded only once, and must be valid.
-    let (good, harmless, unknown) = (evidence(&chain, 2, 0), evidence(&chain, 1, 0), evidence(&chain, 2, 1));
+    let good = evidence(&chain, 2, 0);
+    let harmless = evidence(&chain, 1, 0);
+    let unknown = evidence(&chain, 2, 1);
     assert_eq!(code(emit(&mut chain, 21, good.clone())), Ok((0, 1)));
     assert_eq!(code(emit(&mut chain, 20, good.clone())), Ok((0, 0)));
     for duty in [harmless, unknown] {

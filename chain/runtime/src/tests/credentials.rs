@@ -15,7 +15,8 @@ fn poll(name: &str) -> PurposeId {
 }
 
 fn certified(chain: &Chain, (secret, request): &([u8; 64], Vec<u8>), issuer: u8, level: &str) -> Credential {
-    let (key, header) = (IssuerKey::of_seed(&[issuer; 32]).unwrap(), header(&chain.id.0.0, &account(0)));
+    let key = IssuerKey::of_seed(&[issuer; 32]).unwrap();
+    let header = header(&chain.id.0.0, &account(0));
     let messages = Vec::from_iter(
         messages(week_of(chain.now), [level.into(), "north".into()].iter().map(Some)).into_iter().flatten(),
     );
@@ -36,7 +37,7 @@ fn enrolment(chain: &Chain, session: u8, credential: &Credential, change: fn(&mu
         proof: Vec::new(),
     };
     change(&mut enrol);
-    let mut unsigned = chain.next((account(session), 0), &[session], Act::Enrol(enrol).body()).unsigned;
+    let mut unsigned = chain.next(account(session), 0, &[session], Act::Enrol(enrol).body()).unsigned;
     crate::add_proof(&mut unsigned, |binding| Ok(show(binding)?.1)).unwrap();
     unsigned
 }
@@ -47,8 +48,8 @@ fn enrol(chain: &mut Chain, session: u8, credential: &Credential, change: fn(&mu
 
 #[test]
 fn a_holder_counts_once_whatever_its_session_or_week() {
-    let (mut chain, [alice, bob]) =
-        (Chain::of(&third(FeeRule::FREE)), [(); 2].map(|()| credential::request().unwrap()));
+    let mut chain = Chain::of(&third(FeeRule::FREE));
+    let [alice, bob] = [(); 2].map(|()| credential::request().unwrap());
     let issuer = Issuer {
         key: IssuerKey::of_seed(&[0; 32]).unwrap().public(),
         attributes: vec!["level".into(), "region".into()],
@@ -86,13 +87,11 @@ fn a_holder_counts_once_whatever_its_session_or_week() {
     for name in ["menu", "other"] {
         assert_eq!(chain.send(1, Act::Open { name: name.into(), terms: terms.clone() }.body()), 0);
     }
-    let (gold, iron, forged) = (
-        certified(&chain, &alice, 0, "gold"),
-        certified(&chain, &bob, 0, "iron"),
-        certified(&chain, &bob, 9, "gold"),
-    );
-    let (bad_proof, vote) =
-        (Fault::BadProof as u16, || Act::Vote { purpose: poll("menu"), option: 1 }.body());
+    let gold = certified(&chain, &alice, 0, "gold");
+    let iron = certified(&chain, &bob, 0, "iron");
+    let forged = certified(&chain, &bob, 9, "gold");
+    let bad_proof = Fault::BadProof as u16;
+    let vote = || Act::Vote { purpose: poll("menu"), option: 1 }.body();
     assert_eq!([enrol(&mut chain, 10, &iron, |_| ()), enrol(&mut chain, 10, &forged, |_| ())], [2004, 2004]);
     assert_eq!(enrol(&mut chain, 10, &iron, |enrol| enrol.disclosed[0] = Some("gold".into())), bad_proof);
     assert_eq!(enrol(&mut chain, 10, &gold, |enrol| enrol.purpose = poll("other")), bad_proof);

@@ -50,7 +50,7 @@ fn replay(bytes: &[u8], expected: &str) -> Chain {
 }
 
 #[test]
-fn the_golden_chains_come_to_the_same_checkpoints() {
+fn golden_chains_replay_to_the_same_checkpoints() {
     let chain =
         replay(include_bytes!("../../golden/chain.bin"), include_str!("../../golden/checkpoints.txt"));
     assert_eq!((chain.sequence, chain.epoch), (200, Epoch(2)));
@@ -73,7 +73,8 @@ fn make_the_golden_chain() {
         (state >> 33) % sides
     };
     let mut nonces = BTreeMap::<AccountId, u64>::new();
-    let (mut blocks, mut checkpoints) = (Vec::new(), Vec::new());
+    let mut blocks = Vec::new();
+    let mut checkpoints = Vec::new();
     for sequence in 1..=200 {
         let mut next = nonces.clone();
         let mut transactions = Vec::new();
@@ -84,7 +85,9 @@ fn make_the_golden_chain() {
             *nonce += 1;
         };
         for _ in 0..4 {
-            let (who, to, units) = (roll(10) as u8, roll(12) as u8, roll(60));
+            let who = roll(10) as u8;
+            let to = roll(12) as u8;
+            let units = roll(60);
             let body = match roll(16) {
                 0 => Act::Create { name: format!("voucher {sequence}"), decimals: to }.body(),
                 1 => Act::Issue { asset: AssetId(roll(3) as u32), to: account(to), units }.body(),
@@ -141,7 +144,8 @@ fn save([name, digests]: [&str; 2], golden: &Golden, checkpoints: &[String]) {
 fn make_the_golden_chain_of_acts() {
     let genesis = genesis(FeeRule { asset: POINTS, base: 1, per_byte: 0, per_leaf: 0 });
     let mut chain = Chain::of(&genesis);
-    let (mut blocks, mut checkpoints) = (Vec::new(), Vec::new());
+    let mut blocks = Vec::new();
+    let mut checkpoints = Vec::new();
     let mut duties = BTreeMap::<u8, u64>::new();
     for sequence in 1..=40u64 {
         let lane = ((sequence - 1) % 16) as u8;
@@ -159,7 +163,9 @@ fn make_the_golden_chain_of_acts() {
         }
         if sequence.is_multiple_of(13) {
             let vote = |digest: u8| {
-                let (kind, view, sequence) = (VoteKind::Prepare, View(1), Sequence(sequence));
+                let kind = VoteKind::Prepare;
+                let view = View(1);
+                let sequence = Sequence(sequence);
                 let vote = Vote { epoch: Epoch(0), kind, view, sequence, digest: Digest([digest; 32]) };
                 vote.sign(&chain.id, Seat(2), &Ed25519Signer(key(22)) as &dyn Signer)
             };
@@ -182,7 +188,8 @@ fn make_the_golden_chain_of_protocol_2() {
     use crate::issuers::Act as Issuer;
     let genesis = genesis(FeeRule { asset: POINTS, base: 1, per_byte: 0, per_leaf: 1 });
     let mut chain = Chain::of(&genesis);
-    let (mut blocks, mut checkpoints) = (Vec::new(), Vec::new());
+    let mut blocks = Vec::new();
+    let mut checkpoints = Vec::new();
     for sequence in 1..=120u64 {
         let act = |who: u8| {
             let [to, units, kind, ..] = *blake3::hash(&[sequence as u8, who]).as_bytes();
@@ -199,18 +206,17 @@ fn make_the_golden_chain_of_protocol_2() {
                     super::protocol_2::any_act((to % 3, (units % 40).into(), kind % 13), chain.now + sequence)
                 }
             };
-            chain.next((account(who), 0), &[who], body)
+            chain.next(account(who), 0, &[who], body)
         };
         let mut transactions: Vec<_> = (0..2).map(act).collect();
-        let (tea, open) = (
-            AssetId(1),
-            crate::query("payments", serde_json::json!({ "holds": { "from": 0 } }), &chain.state).unwrap(),
-        );
+        let tea = AssetId(1);
+        let open =
+            crate::query("payments", serde_json::json!({ "holds": { "from": 0 } }), &chain.state).unwrap();
         if let Some(hold) = open[0]["id"].as_str().map(|id| id.parse().unwrap()).filter(|_| sequence % 3 > 0)
         {
             let settle =
                 [crate::payments::Act::Capture { hold, units: 4 }, crate::payments::Act::Void { hold }];
-            transactions.push(chain.next((account(2), 0), &[2], settle[sequence as usize % 3 - 1].body()));
+            transactions.push(chain.next(account(2), 0, &[2], settle[sequence as usize % 3 - 1].body()));
         }
         let terms = wmall_ledger::AssetTerms { symbol: "TEA".into(), cap: Some(50), freezable: true };
         let of_issuer = match sequence {
@@ -223,7 +229,7 @@ fn make_the_golden_chain_of_protocol_2() {
             67 => Some(Issuer::SetSymbol { asset: AssetId(2), symbol: "PLAIN".into() }.body()),
             _ => None,
         };
-        transactions.extend(of_issuer.map(|body| chain.next((account(5), 0), &[5], body)));
+        transactions.extend(of_issuer.map(|body| chain.next(account(5), 0, &[5], body)));
         let decision = match sequence {
             4 => Some(chain.upgrade(2, &[20, 21, 22])),
             5 => Some(chain.upgrade(2, &[20, 21, 22, 23])),

@@ -25,9 +25,10 @@ pub(super) fn endorse(chain: &Chain, checkpoint: Checkpoint, by: &[u8]) -> Certi
 }
 
 #[test]
-fn a_client_with_the_genesis_knows_what_is_final() {
+fn light_client_verifies_finality_from_the_genesis() {
     let genesis = genesis(FeeRule::FREE);
-    let (mut chain, mut client) = (Chain::of(&genesis), LightClient::new(&genesis).unwrap());
+    let mut chain = Chain::of(&genesis);
+    let mut client = LightClient::new(&genesis).unwrap();
     let check = |client: &LightClient, found: &FinalReceipt| client.check_receipt(found, &Zip215);
     chain.run(vec![]);
     let sent = (0..5).map(|nonce| signed(chain.act(1, nonce, transfer(2, nonce)), &[1])).collect();
@@ -95,10 +96,13 @@ fn a_client_with_the_genesis_knows_what_is_final() {
 #[test]
 fn light_client_verifies_ordered_transactions() {
     let genesis = genesis(FeeRule::FREE);
-    let (chain, client) = (Chain::of(&genesis), LightClient::new(&genesis).unwrap());
+    let chain = Chain::of(&genesis);
+    let client = LightClient::new(&genesis).unwrap();
     let sent: Vec<Transaction> = (0..3).map(|n| signed(chain.act(1, n, transfer(2, 5)), &[1])).collect();
-    let (origin, payload) = (public(20), join_batch(&sent));
-    let (epoch, sequence) = (Epoch(0), Sequence(4));
+    let origin = public(20);
+    let payload = join_batch(&sent);
+    let epoch = Epoch(0);
+    let sequence = Sequence(4);
     let batches = vec![Digest([1; 32]), Batch::digest_of(&origin, &payload)];
     let proposal = Proposal { epoch, sequence, time_ms: NOW, batches };
     let certify = |kind| {

@@ -8,13 +8,14 @@ use crate::private::{Act, RECORDS, record_position};
 
 #[test]
 fn only_members_commit_and_a_purge_keeps_the_commitment() {
-    let (mut chain, collection, id) =
-        (Chain::of(&third(FeeRule::FREE)), || String::from("invoices"), [7; 32]);
+    let mut chain = Chain::of(&third(FeeRule::FREE));
+    let collection = || String::from("invoices");
+    let id = [7; 32];
     let create = Act::Create { collection: collection(), bucket: "files".into() };
     let member =
         |who, is_member| Act::SetMember { collection: collection(), account: account(who), is_member };
-    let (commit, purge) =
-        (Act::Commit { collection: collection(), id }, Act::Purge { collection: collection(), id });
+    let commit = Act::Commit { collection: collection(), id };
+    let purge = Act::Purge { collection: collection(), id };
     assert_eq!(chain.send(1, Act::Register { key: [0; 32] }.body()), Code::OutOfBounds as u16);
     (1..4).for_each(|who| register(&mut chain, who));
     let steps = [

@@ -57,17 +57,17 @@ pub(super) fn any_act((to, units, kind): (u8, u64, u8), now: u64) -> Body {
 
 impl Chain {
     /// Signs `body` with the sender's next nonce plus `ahead`.
-    pub(super) fn next(&self, (sender, ahead): (AccountId, u64), by: &[u8], body: Body) -> Transaction {
+    pub(super) fn next(&self, sender: AccountId, ahead: u64, by: &[u8], body: Body) -> Transaction {
         let nonce = Reader(&self.state).account(&sender).unwrap().map_or(0, |known| known.nonce(0).unwrap());
         signed(Unsigned { sender, max_fee: 50, ..self.act(0, nonce + ahead, body) }, by)
     }
 
     pub(super) fn send(&mut self, who: u8, body: Body) -> u16 {
-        self.one(self.next((account(who), 0), &[who], body)).unwrap().0
+        self.one(self.next(account(who), 0, &[who], body)).unwrap().0
     }
 
     pub(super) fn decision(&self, act: &Decision) -> Transaction {
-        self.next((council(), 0), &[30, 31], act.body())
+        self.next(council(), 0, &[30, 31], act.body())
     }
 
     fn decide(&mut self, act: &Decision) -> u16 {
@@ -114,7 +114,8 @@ fn the_next_protocol_starts_with_an_epoch_once_all_validators_support_it() {
         chain.epoch.0 += 1;
         assert_eq!(chain.decide(&chain.upgrade(protocol, &[20, 21, 22, 23])), 0);
     }
-    let (sequence, none) = (Sequence(chain.sequence + 1), Digest([0; 32]));
+    let sequence = Sequence(chain.sequence + 1);
+    let none = Digest([0; 32]);
     let block = Block {
         sequence,
         epoch: Epoch(chain.epoch.0 + 1),
@@ -133,7 +134,7 @@ fn the_next_protocol_starts_with_an_epoch_once_all_validators_support_it() {
 fn a_reference_counts_once_per_sender() {
     let mut chain = Chain::of(&second(FeeRule::FREE));
     assert_eq!(chain.send(1, pay(2, 5000, "a")), Code::TooLittle as u16);
-    let [first, retry] = [0, 1].map(|ahead| chain.next((account(1), ahead), &[1], pay(2, 5, "a")));
+    let [first, retry] = [0, 1].map(|ahead| chain.next(account(1), ahead, &[1], pay(2, 5, "a")));
     let id = first.unsigned.id();
     let Outcome::Done(repeated) = chain.run(vec![first, retry]).outcomes.remove(1) else { unreachable!() };
     assert_eq!((repeated.code, Referenced::repeated_by(&repeated).unwrap().transaction), (0, id));
@@ -154,7 +155,8 @@ fn a_hold_is_captured_voided_or_expires_once() {
         assert_eq!(chain.send(1, hold(2, 100, duration)), 0);
     }
     assert_eq!(chain.send(1, hold(2, 1, 31 * 86_400_000)), Code::OutOfBounds as u16);
-    let (capture, unknown) = (|hold, units| Pay::Capture { hold, units }.body(), Fault::UnknownHold as u16);
+    let capture = |hold, units| Pay::Capture { hold, units }.body();
+    let unknown = Fault::UnknownHold as u16;
     for (who, body, code) in [
         (1, capture(1, 30), 701),
         (1, Pay::Void { hold: 1 }.body(), 701),
@@ -167,7 +169,7 @@ fn a_hold_is_captured_voided_or_expires_once() {
     }
     assert_eq!([account(1), account(2), held()].map(|id| chain.balance(&id)), [870, 1030, 100]);
     assert_eq!(chain.run(vec![]).wake_at, Some(Time(NOW + 12)));
-    let done = chain.run(vec![chain.next((account(2), 0), &[2], capture(3, 1))]);
+    let done = chain.run(vec![chain.next(account(2), 0, &[2], capture(3, 1))]);
     let [Outcome::Done(late), Outcome::Done(expiry)] = &done.outcomes[..] else { panic!("{done:?}") };
     assert_eq!(
         (late.code, Receipt::id_of_scheduled(&expiry.events), done.header.count),
@@ -237,7 +239,7 @@ fn a_restricted_chain_grows_only_with_a_fee_a_sponsor_or_a_permit() {
     let mut chain = Chain::launched(&second(FeeRule::FREE), &restricted);
     let record = Record { topic: "t".into(), data: vec![] }.body();
     let assert_skipped = |chain: &mut Chain, body: Body| {
-        let transaction = chain.next((account(10), 0), &[10], body);
+        let transaction = chain.next(account(10), 0, &[10], body);
         assert_eq!(
             would_skip(&Modules, &chain.state, &transaction, Time(NOW)),
             Ok(Some(Skipped::NotPermitted))
@@ -256,7 +258,7 @@ fn a_restricted_chain_grows_only_with_a_fee_a_sponsor_or_a_permit() {
     assert_skipped(&mut chain, create("TEA", None, false));
     for permitted in [true, false] {
         assert_eq!(chain.decide(&Decision::Permit { account: account(10), permitted }), 0);
-        assert_eq!(chain.one(chain.next((account(10), 0), &[10], record.clone())).is_ok(), permitted);
+        assert_eq!(chain.one(chain.next(account(10), 0, &[10], record.clone())).is_ok(), permitted);
     }
     let set = |name: &str, value| Decision::ModuleParameters(vec![(name.into(), value)]);
     assert_eq!(
@@ -332,7 +334,7 @@ proptest! {
             let time = Time(chain.now + chain.sequence + 1);
             let transactions = Vec::from_iter(block.iter().enumerate().map(|(at, (from, act))| {
                 let ahead = block[..at].iter().filter(|(earlier, _)| earlier == from).count() as u64;
-                chain.next((account(*from), ahead), &[*from], any_act(*act, time.0))
+                chain.next(account(*from), ahead, &[*from], any_act(*act, time.0))
             }));
             let mut sent = transactions.clone().into_iter();
             for outcome in chain.run(transactions).outcomes {

@@ -15,7 +15,7 @@ use wmall_ledger::{Context, LedgerEvent, ModuleParameter, NEWEST_PROTOCOL, Reade
 
 use super::recorder::{self, RecordedBlock, Recording};
 use super::*;
-use crate::registry::MODULES;
+use crate::framework::registry::Registry;
 
 /// The BLAKE3 hash of each released protocol's file. These files never change.
 const RELEASED: [(u16, &str); 2] = [
@@ -103,10 +103,10 @@ struct Observed(RefCell<BTreeSet<Case>>);
 impl Runtime for Observed {
     fn run_due(&self, act: &Body, context: &mut Context<'_, '_>) -> Result<(), u16> {
         let result = Modules.run_due(act, context);
-        if let Ok(module) = crate::registry::find(act.module) {
+        if let Ok(module) = crate::framework::registry::find(act.module) {
             self.0.borrow_mut().insert(Case::Scheduled {
-                module: module.declaration().name,
-                variant: variant_of(&act.payload, module.due_variants()),
+                module: module.name,
+                variant: variant_of(&act.payload, (module.due_variants)()),
                 code: result.err().unwrap_or(0),
             });
         }
@@ -153,10 +153,10 @@ impl Runtime for Observed {
 /// Adds the cases of a receipt. A scheduled action has no `body`.
 fn add_cases(body: Option<&Body>, receipt: &Receipt, cases: &mut BTreeSet<Case>) {
     if let Some(body) = body
-        && let Ok(module) = crate::registry::find(body.module)
+        && let Ok(module) = crate::framework::registry::find(body.module)
     {
-        let variant = variant_of(&body.payload, module.act_variants());
-        cases.insert(Case::Action { module: module.declaration().name, variant, code: receipt.code });
+        let variant = variant_of(&body.payload, (module.act_variants)());
+        cases.insert(Case::Action { module: module.name, variant, code: receipt.code });
     }
     if receipt.code != 0 {
         return;
@@ -232,10 +232,14 @@ fn every_action_succeeds_in_a_recorded_chain_that_replays_to_the_same_hashes() {
     let recorded = (3..=NEWEST_PROTOCOL).filter(|protocol| file_of(*protocol).exists());
     let cases = BTreeSet::from_iter(recorded.flat_map(replay_protocol));
     let mut missing = vec![Case::HoldExpired];
-    for found in MODULES {
-        let module = found.declaration().name;
-        missing.extend((0..found.act_variants()).map(|variant| Case::Action { module, variant, code: 0 }));
-        missing.extend((0..found.due_variants()).map(|variant| Case::Scheduled { module, variant, code: 0 }));
+    for found in Modules::ALL {
+        let module = found.name;
+        missing.extend((0..(found.act_variants)()).map(|variant| Case::Action { module, variant, code: 0 }));
+        missing.extend((0..(found.due_variants)()).map(|variant| Case::Scheduled {
+            module,
+            variant,
+            code: 0,
+        }));
     }
     missing.retain(|case| !cases.contains(case));
     assert!(missing.is_empty(), "use these in a test, and run `make record-chains`: {missing:?}");

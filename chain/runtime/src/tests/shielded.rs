@@ -35,8 +35,8 @@ fn action(spend: &[(u64, Opening)], (shield, unshield): (u64, u64), outputs: &[(
         for_owner: vec![0; SEALED_BYTES],
         for_auditor: Vec::new(),
     };
-    let (inputs, openings) =
-        (Vec::from_iter(spend.iter().map(|one| one.1)), Vec::from_iter(outputs.iter().map(|one| one.1)));
+    let inputs = Vec::from_iter(spend.iter().map(|one| one.1));
+    let openings = Vec::from_iter(outputs.iter().map(|one| one.1));
     Move {
         asset: POINTS,
         spend: spend.iter().map(|(id, _)| *id).collect(),
@@ -53,7 +53,7 @@ fn action(spend: &[(u64, Opening)], (shield, unshield): (u64, u64), outputs: &[(
 /// Returns the sender's next transaction, with a proof for `outputs`.
 fn proven(chain: &Chain, by: &[u8], action: Move, outputs: &[(u8, Opening)]) -> Transaction {
     let mut unsigned =
-        Unsigned { max_fee: 900, ..chain.next((account(by[0]), 0), by, Act::Move(action).body()).unsigned };
+        Unsigned { max_fee: 900, ..chain.next(account(by[0]), 0, by, Act::Move(action).body()).unsigned };
     let openings = Vec::from_iter(outputs.iter().map(|one| one.1));
     crate::add_proof(&mut unsigned, |binding| amount::prove(binding, &openings, [0; 32])).unwrap();
     signed(unsigned, by)
@@ -71,7 +71,8 @@ fn send(
 
 #[test]
 fn forged_actions_change_nothing() {
-    let (mut chain, note) = (enabled(FeeRule::FREE), opening(100, 0));
+    let mut chain = enabled(FeeRule::FREE);
+    let note = opening(100, 0);
     assert_eq!(send(&mut chain, 1, &[], (100, 0), &[(1, note)]), 0);
     let pay = [(2, opening(60, 1)), (1, opening(40, 2))];
     assert_eq!(
@@ -110,12 +111,14 @@ fn forged_actions_change_nothing() {
 }
 
 #[test]
-fn a_broken_proof_cannot_take_out_more_than_went_in() {
-    let (mut chain, forged) = (enabled(FeeRule::FREE), opening(500, 1));
+fn forged_proof_cannot_overdraw_the_pool() {
+    let mut chain = enabled(FeeRule::FREE);
+    let forged = opening(500, 1);
     assert_eq!(send(&mut chain, 1, &[], (100, 0), &[(1, opening(100, 0))]), 0);
     assert_eq!(
         chain.one(chain.next(
-            (account(3), 0),
+            account(3),
+            0,
             &[3],
             crate::assets::Act::Transfer { asset: POINTS, outputs: vec![(pot(21, "pool"), 900)] }.body()
         )),
@@ -129,7 +132,8 @@ fn a_broken_proof_cannot_take_out_more_than_went_in() {
 
 #[test]
 fn an_auditor_must_sign() {
-    let (mut chain, outputs) = (enabled(FeeRule::FREE), [(1, opening(5, 0))]);
+    let mut chain = enabled(FeeRule::FREE);
+    let outputs = [(1, opening(5, 0))];
     assert_eq!(chain.send(0, Act::Enable { asset: POINTS, auditor: Some(account(3)) }.body()), 0);
     let mut audited = Move { auditor: Some(account(3)), ..action(&[], (5, 0), &outputs) };
     audited.outputs[0].for_auditor = vec![0; SEALED_BYTES];
@@ -154,13 +158,13 @@ fn a_block_admits_a_bounded_number_of_proofs_and_each_pays_its_weight() {
     let junk = Act::Move(action(&[], (5, 0), &[outputs[0]; 4])).body();
     let fitting = u64::from(BLOCK_PROOF_WEIGHT / 64);
     // Skipped transactions use up what is verified in advance, but keep no other out.
-    let skipped = (0..fitting).map(|ahead| chain.next((account(3), ahead + 1), &[3], junk.clone()));
+    let skipped = (0..fitting).map(|ahead| chain.next(account(3), ahead + 1, &[3], junk.clone()));
     let good = proven(&chain, &[1], action(&[], (5, 0), &outputs), &outputs);
-    let paying = (0..fitting).map(|ahead| chain.next((account(2), ahead), &[2], junk.clone()));
+    let paying = (0..fitting).map(|ahead| chain.next(account(2), ahead, &[2], junk.clone()));
     let transactions: Vec<_> = skipped
         .chain([good])
         .chain(paying)
-        .chain([chain.next((account(0), 0), &[0], transfer(1, 1))])
+        .chain([chain.next(account(0), 0, &[0], transfer(1, 1))])
         .collect();
     let block = Block {
         sequence: Sequence(99),
@@ -196,7 +200,8 @@ proptest! {
 
     #[test]
     fn random_histories_conserve_value(steps in prop::collection::vec((0..4u8, 0..4u8, any::<u8>(), 0..300u64, 0..8u8), 15..25)) {
-        let (mut chain, mut public) = (enabled(FeeRule::FREE), [1000u64; 4]);
+        let mut chain = enabled(FeeRule::FREE);
+let mut public = [1000u64; 4];
         // Every note that was ever made, by id: its owner, its opening, and whether it is unspent.
         let mut notes: Vec<(u8, Opening, bool)> = Vec::new();
         for (seed, (who, to, picks, units, kind)) in (0..).step_by(2).zip(steps) {

@@ -42,7 +42,8 @@ proptest! {
         acts in proptest::collection::vec((0u8..10, 0u8..12, 0u64..400, 0u8..9), 1..50),
         spoilt in any::<prop::sample::Index>(),
     ) {
-        let (mut chain, mut served) = (Chain::new(FEES), Vec::new());
+        let mut chain = Chain::new(FEES);
+let mut served = Vec::new();
         let mut nonces = BTreeMap::<u8, u64>::new();
         for block in acts.chunks(5) {
             let now = chain.now + chain.sequence + 1;

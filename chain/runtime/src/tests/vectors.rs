@@ -16,7 +16,8 @@ fn hash(bytes: &[u8]) -> Digest {
 fn the_first_block_and_its_checkpoint_are_pinned() {
     let mut chain = Chain::free();
     let transaction = signed(chain.act(1, 0, transfer(2, 5)), &[1]);
-    let (id, bytes) = (Digest(transaction.unsigned.id().0), hash(&encode(&transaction)));
+    let id = Digest(transaction.unsigned.id().0);
+    let bytes = hash(&encode(&transaction));
     let header = chain.run(vec![transaction]).header;
     let root = state_root(&chain.state);
     let checkpoint = Checkpoint::behind(&header, &chain.state, (root, chain.state.len() as u64)).unwrap();
@@ -34,7 +35,9 @@ fn the_first_block_and_its_checkpoint_are_pinned() {
 
 #[test]
 fn payloads_receipts_and_the_history_are_pinned() {
-    let (asset, to, units) = (AssetId(1), account(2), 5);
+    let asset = AssetId(1);
+    let to = account(2);
+    let units = 5;
     let ready = Ready::sign(&Chain::free().id, Epoch(3), "v:1".into(), (public(24), &Ed25519Signer(key(24))));
     let fees = FeeRule { asset, base: 2, per_byte: 3, per_leaf: 4 };
     let bodies = [

@@ -115,9 +115,27 @@ pub(super) fn with_grouped_help(root: Command) -> Command {
     ))
 }
 
+/// Replaces the help with the commands' names alone, which fit one screen.
+pub(super) fn with_short_help(root: Command) -> Command {
+    const PER_LINE: usize = 9;
+    let heading = *root.get_styles().get_header();
+    let mut text = String::new();
+    for Group { title, commands, .. } in GROUPS {
+        text += &format!("{heading}{title}:{heading:#}\n");
+        text.extend(commands.chunks(PER_LINE).map(|names| format!("  {}\n", names.join(" "))));
+    }
+    root.help_template(format!("{{usage-heading}} {{usage}}\n\n{text}\n`wmall --help` describes these and the options; `wmall help COMMAND`, just one."))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn short_help_fits_one_screen() {
+        let help = with_short_help(crate::args::command()).render_help().to_string();
+        assert!(help.lines().count() < 24 && help.lines().all(|line| line.len() <= 80), "{help}");
+    }
 
     #[test]
     fn every_command_is_in_one_group() {

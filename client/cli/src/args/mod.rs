@@ -2,10 +2,11 @@
 
 mod examples;
 mod groups;
+pub(crate) mod suggest;
 
 use std::path::PathBuf;
 
-use clap::error::ErrorKind;
+use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 
 use crate::cmd::chain::asset::AssetCommand;
@@ -22,6 +23,14 @@ use crate::cmd::cluster::meta::MetaCommand;
 use crate::cmd::cluster::support::SupportCommand;
 use crate::cmd::cluster::topology::{DiskCommand, NodeCommand, PgCommand};
 use crate::cmd::cluster::upgrade::UpgradeCommand;
+use crate::cmd::equity::gov::GovCommand;
+use crate::cmd::equity::market::MarketCommand;
+use crate::cmd::equity::shares::EquityCommand;
+use crate::cmd::loyalty::exchange::ExchangeCommand;
+use crate::cmd::loyalty::member::MemberCommand;
+use crate::cmd::loyalty::program::PointsCommand;
+use crate::cmd::loyalty::reserve::ReserveCommand;
+use crate::cmd::loyalty::settlement::SettlementCommand;
 use crate::cmd::mall::ads::AdsCommand;
 use crate::cmd::mall::order::OrderCommand;
 use crate::cmd::mall::shop::MallCommand;
@@ -44,20 +53,12 @@ use crate::cmd::objects::transfer::{GetArgs, PutArgs};
 use crate::cmd::objects::tree::sync::SyncArgs;
 use crate::cmd::objects::verify::VerifyArgs;
 use crate::cmd::parse::parse_duration;
-use crate::cmd::points::exchange::ExchangeCommand;
-use crate::cmd::points::member::MemberCommand;
-use crate::cmd::points::program::PointsCommand;
-use crate::cmd::points::reserve::ReserveCommand;
-use crate::cmd::points::settlement::SettlementCommand;
 use crate::cmd::privacy::bridge::BridgeCommand;
 use crate::cmd::privacy::channel::ChannelCommand;
 use crate::cmd::privacy::credential::CredentialCommand;
 use crate::cmd::privacy::hidden::HiddenCommand;
 use crate::cmd::privacy::private::PrivateCommand;
 use crate::cmd::web::{ExplorerCommand, WalletCommand};
-use crate::cmd::wmall::equity::EquityCommand;
-use crate::cmd::wmall::gov::GovCommand;
-use crate::cmd::wmall::market::MarketCommand;
 use crate::exit::Failure;
 use crate::format::Format;
 
@@ -66,7 +67,8 @@ const GLOBAL: &str = "Global options";
 
 /// Parses this process's command line. Exits the process if it is invalid or asks for help.
 pub(crate) fn parse() -> Args {
-    let mut command = command();
+    let wants_all = std::env::args_os().any(|word| word == "--help" || word == "help");
+    let mut command = if wants_all { command() } else { groups::with_short_help(command()) };
     let found = command.try_get_matches_from_mut(std::env::args_os());
     let args = found.and_then(|found| Args::from_arg_matches(&found));
     args.unwrap_or_else(|error| refuse(&error.format(&mut command)))
@@ -74,8 +76,15 @@ pub(crate) fn parse() -> Args {
 
 /// Prints the help, or a usage error in the requested output format, and exits.
 fn refuse(error: &clap::Error) -> ! {
-    let words = std::env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned());
-    let format = wanted_format(words);
+    let words = Vec::from_iter(std::env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned()));
+    let format = wanted_format(words.iter().cloned());
+    if error.kind() == ErrorKind::InvalidSubcommand
+        && let Some(ContextValue::String(unknown)) = error.get(ContextKind::InvalidSubcommand)
+        && let Some(hint) = suggest::for_unknown(&command(), &words, unknown)
+    {
+        let _ = Failure::usage(format!("unrecognized subcommand '{unknown}'")).hint(hint).report(format);
+        std::process::exit(error.exit_code())
+    }
     if !error.use_stderr() || format == Format::Table {
         error.exit();
     }
@@ -358,6 +367,9 @@ pub(crate) enum Command {
     Man {
         /// Directory to write the pages to, such as /usr/local/share/man/man1.
         dir: PathBuf,
+        /// Write the manual's reference of commands, modules, parameters and errors instead.
+        #[arg(long)]
+        markdown: bool,
     },
 }
 

@@ -1,9 +1,11 @@
 //! Global options, and the connections that commands open with them.
 
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use wmall_chain_api::Hex;
 use wmall_client::{ChainClient, Client, ClientConfig};
+use wmall_runtime::config::ConfigError;
 
 use crate::exit::Failure;
 use crate::format::Format;
@@ -39,7 +41,7 @@ impl Context {
 
     /// Loads the client configuration.
     pub(crate) fn client_config(&self) -> Result<ClientConfig, Failure> {
-        Ok(ClientConfig::load(&self.config_file()?)?)
+        ClientConfig::load(&self.config_file()?).map_err(unconfigured)
     }
 
     pub(crate) fn config_file(&self) -> Result<PathBuf, Failure> {
@@ -68,7 +70,7 @@ impl Context {
     }
 
     fn timed_config(&self) -> Result<ClientConfig, Failure> {
-        let mut config = ClientConfig::load_for_store(&self.config_file()?)?;
+        let mut config = ClientConfig::load_for_store(&self.config_file()?).map_err(unconfigured)?;
         if let Some(timeout) = self.timeout {
             config.timeout_ms = timeout.as_millis() as u64;
         }
@@ -83,4 +85,13 @@ fn default_config() -> Result<PathBuf, Failure> {
         Failure::usage("cannot locate the configuration: pass --config, or set WMALL_CONFIG or HOME")
     })?;
     Ok(base.join("wmall").join("client.toml"))
+}
+
+/// Tells a new user how to get a client configuration.
+fn unconfigured(error: ConfigError) -> Failure {
+    let is_missing =
+        matches!(&error, ConfigError::Read { source, .. } if source.kind() == ErrorKind::NotFound);
+    let hint = "name your client.toml with --config or WMALL_CONFIG. To get one, join a cluster with `wmall user init` \
+                and a token from its operator, or start a local one with `wmall devnet up --dir net --detach`";
+    if is_missing { Failure::from(error).hint(hint) } else { error.into() }
 }

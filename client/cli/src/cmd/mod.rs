@@ -5,18 +5,19 @@ pub(crate) mod chain;
 pub(crate) mod cluster;
 mod consent;
 mod context;
+pub(crate) mod equity;
 mod files;
+pub(crate) mod loyalty;
 pub(crate) mod mall;
 mod manual;
 pub(crate) mod nodes;
 pub(crate) mod objects;
 pub(crate) mod parse;
-pub(crate) mod points;
 pub(crate) mod privacy;
+mod reference;
 mod render;
 mod schemas;
 pub(crate) mod web;
-pub(crate) mod wmall;
 
 use tracing::{Instrument, Span};
 
@@ -94,14 +95,14 @@ async fn dispatch(context: &Context, command: Command) -> Result<(), Failure> {
         Command::Share(args) => cluster::keys::share(&args),
         Command::Chain(command) => commands::run(context, command).await,
         Command::Asset(command) => chain::asset::run(context, &context.chain()?, command).await,
-        Command::Member(command) => points::member::run(context, &context.chain()?, command).await,
-        Command::Points(command) => points::program::run(context, command).await,
-        Command::Reserve(command) => points::reserve::run(context, &context.chain()?, command).await,
-        Command::Exchange(command) => points::exchange::run(context, &context.chain()?, command).await,
-        Command::Settlement(command) => points::settlement::run(context, command).await,
-        Command::Equity(command) => wmall::equity::run(context, &context.chain()?, command).await,
-        Command::Market(command) => wmall::market::run(context, &context.chain()?, command).await,
-        Command::Gov(command) => wmall::gov::run(context, &context.chain()?, command).await,
+        Command::Member(command) => loyalty::member::run(context, &context.chain()?, command).await,
+        Command::Points(command) => loyalty::program::run(context, command).await,
+        Command::Reserve(command) => loyalty::reserve::run(context, &context.chain()?, command).await,
+        Command::Exchange(command) => loyalty::exchange::run(context, &context.chain()?, command).await,
+        Command::Settlement(command) => loyalty::settlement::run(context, command).await,
+        Command::Equity(command) => equity::shares::run(context, &context.chain()?, command).await,
+        Command::Market(command) => equity::market::run(context, &context.chain()?, command).await,
+        Command::Gov(command) => equity::gov::run(context, &context.chain()?, command).await,
         Command::Mall(command) => mall::shop::run(context, command).await,
         Command::Order(command) => mall::order::run(context, &context.chain()?, command).await,
         Command::Ads(command) => mall::ads::run(context, &context.chain()?, command).await,
@@ -115,7 +116,8 @@ async fn dispatch(context: &Context, command: Command) -> Result<(), Failure> {
         Command::Validator(command) => validator::validator(context, command).await,
         Command::Devnet(command) => devnet::run(context, command).await,
         Command::Completions { shell } => manual::completions(shell),
-        Command::Man { dir } => manual::pages(&dir)
+        Command::Man { dir, markdown: true } => reference::write(&dir),
+        Command::Man { dir, .. } => manual::pages(&dir)
             .inspect(|()| context.confirm(format!("wrote the manual pages to {}", dir.display()))),
         Command::Schemas => crate::output::line(&schemas::text()),
     }

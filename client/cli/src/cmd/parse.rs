@@ -45,7 +45,7 @@ pub(crate) fn suggest_recursive(error: ClientError, name: &str) -> Failure {
 pub(crate) fn parse_object(text: &str) -> Result<(BucketName, Option<ObjectName>), String> {
     let (bucket, name) =
         text.split_once('/').ok_or("write BUCKET/NAME, or BUCKET/PREFIX/ to append the file's own name")?;
-    let bucket = BucketName::new(bucket).map_err(|e| e.to_string())?;
+    let bucket = parse_bucket(bucket)?;
     if name.is_empty() {
         return Ok((bucket, None));
     }
@@ -118,6 +118,16 @@ pub(crate) fn parse_retention(text: &str) -> Result<std::time::Duration, String>
         return Ok(std::time::Duration::from_millis(wmall_proto::pool::RETAIN_FOREVER_MS));
     }
     parse_duration(text).map_err(|error| format!("{error}, or write `forever`"))
+}
+
+/// Parses what precedes the first slash of `BUCKET/NAME`.
+pub(crate) fn parse_bucket(text: &str) -> Result<BucketName, String> {
+    match text.split_once(':') {
+        Some((scheme, _)) => {
+            Err(format!("write BUCKET/NAME without `{scheme}://`; S3 clients use `wmall gateway`"))
+        }
+        None => BucketName::new(text).map_err(|error| error.to_string()),
+    }
 }
 
 #[cfg(test)]

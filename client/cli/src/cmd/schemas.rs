@@ -25,9 +25,9 @@ use wmall_runtime::logging::LogLine;
 
 use super::chain::{asset, commands, council, genesis, history, hold, key, receipt, status, transaction};
 use super::cluster::{capacity, identity, topology, upgrade};
+use super::loyalty::{customers, exchange, program, statement, till};
 use super::nodes::doctor;
 use super::objects::{inspect, tree};
-use super::points::{customers, exchange, program, statement, till};
 use crate::exit::Failure;
 
 /// Collects the output schemas of the commands, and the definitions that they share.
@@ -291,7 +291,7 @@ fn of_privacy(all: &mut Outputs) {
 }
 
 fn of_wmall(all: &mut Outputs) {
-    use super::wmall::{equity, proposals, storage};
+    use super::equity::{proposals, shares, storage};
     let sent = [
         "equity claim",
         "equity community",
@@ -342,8 +342,8 @@ fn of_wmall(all: &mut Outputs) {
         "gov hand-over",
     ]);
     all.add::<super::chain::draft::Draft>(&["chain draft show", "chain draft sign", "market swap"]);
-    all.add::<equity::Shown>(&["equity show"]);
-    all.add::<equity::Claimable>(&["equity earnings"]);
+    all.add::<shares::Shown>(&["equity show"]);
+    all.add::<shares::Claimable>(&["equity earnings"]);
     all.add::<Vec<market::Order>>(&["market orders"]);
     all.add::<market::Book>(&["market book"]);
     all.add::<[market::TreasuryQuote; 2]>(&["market treasury"]);

@@ -13,6 +13,7 @@ use wmall_runtime::tls::TlsFiles;
 use super::chain::account::{SignArgs, load};
 use super::context::Context;
 use super::nodes::role::shutdown;
+use crate::cmd::chain::account::load_for;
 use crate::exit::Failure;
 use crate::output::line;
 
@@ -84,6 +85,9 @@ pub(crate) enum WalletCommand {
         /// Use this unencrypted key file instead of a keystore.
         #[arg(long, value_name = "FILE")]
         key: Option<PathBuf>,
+        /// Open the account that has this key as a replacement.
+        #[arg(long, value_name = "ACCOUNT", requires = "key")]
+        as_account: Option<AccountId>,
         /// File from `wmall points secret`, with which a till's staff can use member numbers.
         #[arg(long, value_name = "FILE")]
         member_secret: Option<PathBuf>,
@@ -138,9 +142,9 @@ pub(crate) async fn explorer(context: &Context, command: ExplorerCommand) -> Res
 }
 
 pub(crate) async fn wallet(context: &Context, command: WalletCommand) -> Result<(), Failure> {
-    let WalletCommand::Open { keystore, key, member_secret, address_secret, port } = command;
+    let WalletCommand::Open { keystore, key, as_account, member_secret, address_secret, port } = command;
     let key = match key {
-        Some(file) => KeySource::Plain(Box::new(load(&file)?)),
+        Some(file) => KeySource::Plain(Box::new(load_for(&file, as_account)?)),
         None => KeySource::Keystore(keystore.unwrap_or(context.config_file()?.with_file_name("wallet.pem"))),
     };
     let member_secret = member_secret.as_deref().map(MemberSecret::load).transpose();

@@ -7,8 +7,8 @@ use wmall_chain_runtime::exchange::{Price, Rate};
 use wmall_chain_runtime::market::Book;
 use wmall_chain_runtime::point::BPS;
 use wmall_chain_runtime::wmall::WMALL_DECIMALS;
-use wmall_dashboard::{Block, Document, Field};
 use wmall_ledger::{AccountId, AssetId};
+use wmall_pages::{Block, Document, Field};
 
 use super::asset::value;
 use super::history;

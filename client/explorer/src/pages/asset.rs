@@ -8,8 +8,8 @@ use wmall_chain_runtime::point::BPS;
 use wmall_chain_runtime::points::Program;
 use wmall_chain_runtime::reserve::Backing;
 use wmall_chain_runtime::settlement::{Deposit, obstacle};
-use wmall_dashboard::{Block, Cell, Document, Plot, Shape, show_time};
 use wmall_ledger::{Receipt, decode};
+use wmall_pages::{Block, Cell, Document, Plot, Shape, show_time};
 use wmall_runtime::clock::now_ms;
 
 use super::path::paged;

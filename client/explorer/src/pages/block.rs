@@ -8,8 +8,8 @@ use wmall_archive::{ArchiveName, Kind, long_bucket, short_bucket};
 use wmall_chain_api::ChainApiClient;
 use wmall_chain_runtime::Sight;
 use wmall_client::{Client, Source};
-use wmall_dashboard::{Block, Cell, Document};
 use wmall_ledger::{FinalReceipt, Receipt, Transaction, TransactionId, decode, read_batch};
+use wmall_pages::{Block, Cell, Document};
 use wmall_proto::chunk::PieceState;
 use wmall_rbft::{ChainId, Sequence};
 
@@ -151,7 +151,7 @@ pub(super) async fn page(visit: &Visit<'_>, height: u64, query: &Params) -> Resu
             }
             (Sight::OwnPart, _) => words::effects(&visit.names, &visit.viewer.own_part(receipt)),
             (Sight::Whole, None) => words::effects(&visit.names, receipt),
-            (Sight::Whole, Some(unsigned)) => words::action(&visit.names, unsigned, Some(receipt)),
+            (Sight::Whole, Some(unsigned)) => words::action(&visit.names, &unsigned.body, Some(receipt)),
         };
         [cells::transaction(id), cells::words(text)]
     });

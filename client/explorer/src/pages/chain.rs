@@ -2,7 +2,7 @@
 
 use serde_json::json;
 use wmall_chain_api::{ChainApiClient, StatusView};
-use wmall_dashboard::{Block, Cell, Document};
+use wmall_pages::{Block, Cell, Document};
 use wmall_proto::health::span;
 use wmall_runtime::clock::now_ms;
 

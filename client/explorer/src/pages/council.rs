@@ -5,8 +5,8 @@ use wmall_chain_api::ChainApiClient;
 use wmall_chain_runtime::Audience;
 use wmall_chain_runtime::members::Status;
 use wmall_chain_runtime::settlement::Statement;
-use wmall_dashboard::{Block, Cell, Document};
 use wmall_ledger::show_key;
+use wmall_pages::{Block, Cell, Document};
 
 use super::asset::basket;
 use super::path::paged;

@@ -1,19 +1,17 @@
 //! An account's history, newest first and with running balances: as a table, and as CSV.
 
-use serde_json::Value;
 use wmall_chain_api::{
     ActivityEntry, ActivityFilter, ChainApiClient, ChangeView, Direction, Feed, PlaceView, show_amount,
 };
-use wmall_chain_runtime::{Audience, Sight, decode_act};
-use wmall_dashboard::{Block, Cell, show_time};
+use wmall_chain_runtime::{Audience, Sight, description};
 use wmall_ledger::{AccountId, AssetId, Receipt, Transaction, Unsigned, decode};
+use wmall_pages::{Block, Cell, show_time};
 use wmall_till::{inert, spreadsheet};
 
-use crate::cells;
 use crate::error::{Result, invalid, unavailable};
 use crate::http::{Params, Reply};
 use crate::site::Visit;
-use crate::words;
+use crate::{cells, words};
 
 pub(super) const DAY_MS: u64 = 86_400_000;
 /// Maximum number of transactions in an export.
@@ -39,7 +37,7 @@ impl Row {
         let (receipt, unsigned) =
             if is_whole { (receipt, unsigned) } else { (visit.viewer.own_part(&receipt), None) };
         let summary = match &unsigned {
-            Some(unsigned) => words::action(&visit.names, unsigned, Some(&receipt)),
+            Some(unsigned) => words::action(&visit.names, &unsigned.body, Some(&receipt)),
             None => words::effects(&visit.names, &receipt),
         };
         Ok(Self { receipt, unsigned, summary })
@@ -166,22 +164,6 @@ pub(super) async fn table(
     ))
 }
 
-/// Returns the memo or the reference of an action, or an empty text.
-pub(crate) fn note(unsigned: &Unsigned, key: &str) -> String {
-    let action = decode_act(&unsigned.body).map(|(_, action)| action).unwrap_or_default();
-    let fields = action.as_object().and_then(|variant| variant.values().next()).unwrap_or(&Value::Null);
-    let only_entry =
-        fields.get("entries").filter(|entries| entries.get(1).is_none()).and_then(|entries| entries.get(0));
-    fields
-        .get("note")
-        .or(only_entry)
-        .unwrap_or(fields)
-        .get(key)
-        .and_then(Value::as_str)
-        .unwrap_or_default()
-        .into()
-}
-
 /// Exports the selected entries, oldest first. An export is complete or fails.
 pub(super) async fn csv(visit: &Visit<'_>, account: AccountId, query: &Params) -> Result<Reply> {
     visit.require(Audience::Account(account))?;
@@ -202,8 +184,12 @@ pub(super) async fn csv(visit: &Visit<'_>, account: AccountId, query: &Params) -
         }
         for entry in &page.entries {
             let Row { receipt, unsigned, summary } = Row::new(visit, entry)?;
-            let [memo, reference] = ["memo", "reference"]
-                .map(|key| unsigned.as_ref().map(|found| inert(&note(found, key))).unwrap_or_default());
+            let [memo, reference] = ["memo", "reference"].map(|key| {
+                unsigned
+                    .as_ref()
+                    .map(|found| inert(description(&found.body, None).text(key)))
+                    .unwrap_or_default()
+            });
             for change in changes(entry, &filter).into_iter().rev() {
                 let figures = change.map(|change| {
                     let (asset, sign) = (AssetId(change.asset), if signed(&change) < 0 { "-" } else { "" });

@@ -4,14 +4,11 @@ pub(crate) mod account;
 pub(crate) mod asset;
 mod block;
 mod chain;
-mod charts;
 mod council;
 mod equity;
-mod gov;
 pub(crate) mod history;
+mod loyalty;
 pub(crate) mod mall;
-mod market;
-mod merchant;
 pub(crate) mod path;
 mod proof;
 mod search;
@@ -19,6 +16,8 @@ pub(crate) mod transaction;
 
 use futures_util::FutureExt;
 
+use self::equity::{gov, market, shares};
+use self::loyalty::merchant;
 use self::path::parsed;
 use crate::error::{Result, not_found};
 use crate::http::{Params, Reply};
@@ -35,7 +34,7 @@ pub(crate) async fn route(visit: &Visit<'_>, path: &[&str], query: &Params) -> R
         ["assets", name] => asset::page(visit, name).boxed(),
         ["members"] => council::members(visit, query).boxed(),
         ["council"] => council::page(visit).boxed(),
-        ["equity"] => equity::page(visit).boxed(),
+        ["equity"] => shares::page(visit).boxed(),
         ["market"] => market::page(visit, None).boxed(),
         ["market", name] => market::page(visit, Some(name)).boxed(),
         ["association"] => gov::association(visit).boxed(),

@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use wmall_dashboard::Block;
+use wmall_pages::Block;
 
 use crate::error::{Result, not_found};
 use crate::http::Params;

@@ -4,8 +4,9 @@ use wmall_chain_runtime::{Audience, Sight};
 use wmall_client::Claim;
 use wmall_ledger::{AccountId, AssetId, TransactionId};
 
+use super::loyalty::merchant;
 use super::path::parsed;
-use super::{asset, merchant, transaction};
+use super::{asset, transaction};
 use crate::error::{Result, not_found};
 use crate::http::{Params, Reply};
 use crate::site::Visit;

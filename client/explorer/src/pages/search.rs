@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 use wmall_chain_api::{ChainApiClient, Hex};
 use wmall_chain_runtime::Audience;
-use wmall_dashboard::{Block, Cell, Document};
 use wmall_ledger::{AccountId, BadAddress};
+use wmall_pages::{Block, Cell, Document};
 
 use crate::cells::{self, account_path};
 use crate::error::{Result, invalid, not_found};

@@ -1,9 +1,9 @@
 //! A transaction in words, with its stage, fee, events and failure reason.
 
 use wmall_chain_api::{ChainApiClient, Hex, Stage, TransactionState};
-use wmall_chain_runtime::{Audience, Sight, decode_act, error_code, explain, first_use, mall};
-use wmall_dashboard::{Block, Cell, Document};
+use wmall_chain_runtime::{Audience, Sight, decode_act, error_code, explain, first_use, mall, result_code};
 use wmall_ledger::{AssetId, FinalReceipt, Receipt, Transaction, TransactionId, Unsigned, decode};
+use wmall_pages::{Block, Cell, Document};
 
 use crate::cells::{self, badge, name_of};
 use crate::error::{Result, not_found, sentence};
@@ -40,16 +40,6 @@ pub(super) async fn find(visit: &Visit<'_>, id: Hex) -> Result<Option<Found>> {
     Ok(Some(Found { sight, unsigned, proof }))
 }
 
-/// Returns the texts that users have attached to an action.
-pub(crate) fn notes(unsigned: &Unsigned) -> Vec<(&'static str, Cell)> {
-    let note = |key| {
-        Some(super::history::note(unsigned, key))
-            .filter(|text| !text.is_empty())
-            .map(|text| (key, cells::words(text)))
-    };
-    ["memo", "reference", "reason"].into_iter().filter_map(note).collect()
-}
-
 fn result(receipt: &Receipt) -> Vec<(&'static str, Cell)> {
     match (receipt.code, first_use(receipt)) {
         (0, None) => vec![("result", badge("succeeded", "stable"))],
@@ -60,6 +50,7 @@ fn result(receipt: &Receipt) -> Vec<(&'static str, Cell)> {
             ("result", badge("failed", "danger")),
             ("failure_reason", cells::words(sentence(&explain(code)))),
             ("error_code", cells::id(error_code(code))),
+            ("result_name", cells::id(result_code(code).name)),
             ("result_code", cells::count(code.into())),
         ],
     }
@@ -87,9 +78,10 @@ pub(super) async fn page(visit: &Visit<'_>, id: Hex) -> Result<Document> {
     let (names, is_whole) = (&visit.names, sight == Sight::Whole);
     let (receipt, unsigned) =
         if is_whole { (proof.receipt, unsigned) } else { (visit.viewer.own_part(&proof.receipt), None) };
-    let summary = unsigned
-        .as_ref()
-        .map_or_else(|| words::effects(names, &receipt), |found| words::action(names, found, Some(&receipt)));
+    let summary = unsigned.as_ref().map_or_else(
+        || words::effects(names, &receipt),
+        |found| words::action(names, &found.body, Some(&receipt)),
+    );
     let mut facts = vec![("id", cells::id(TransactionId(id.0))), ("stage", badge("final", "stable"))];
     facts.extend(result(&receipt));
     facts.extend(mall::Event::order_in(&receipt).map(|(id, _)| ("order", cells::order(id))));
@@ -110,7 +102,7 @@ pub(super) async fn page(visit: &Visit<'_>, id: Hex) -> Result<Document> {
                 names.amount_cell(fee_asset, receipt.fee)
             },
         ));
-        facts.extend(notes(unsigned));
+        facts.extend(words::notes(names, &unsigned.body));
         if let Some((module, action)) = decode_act(&unsigned.body) {
             let text = Some(action.to_string()).filter(|text| text.len() <= MAX_ACTION);
             let action =

@@ -11,13 +11,13 @@ use tokio::sync::watch;
 use wmall_chain_api::{Hex, KeyFile, MemberSecret, Stage};
 use wmall_chain_runtime::council::Act;
 use wmall_chain_runtime::points::Program;
-use wmall_client::{Acknowledged, CheckedDraft};
-use wmall_dashboard::{Block, Cell, Document, Form};
-use wmall_ledger::{FinalReceipt, Unsigned, encode};
+use wmall_client::{Acknowledged, CheckedDraft, PlanError};
+use wmall_ledger::{FinalReceipt, encode};
+use wmall_pages::{Block, Cell, Document, Form};
 use wmall_till::{Export, Till};
 
 use super::mall::checkout::Checkout;
-use super::mall::plans::Import;
+use super::mall::import::Import;
 use crate::cells::{self, count};
 use crate::error::{PageError, Result, invalid, not_found, unavailable};
 use crate::http::Reply;
@@ -32,8 +32,8 @@ const WAIT: Duration = Duration::from_secs(10);
 
 /// What confirming does.
 pub(super) enum Plan {
-    /// Sends a transaction of the wallet's account, unless its fee has risen above this.
-    Own(Box<Unsigned>, u64, Option<Box<Checkout>>),
+    /// Sends a transaction of the wallet's account, unless its fee has risen.
+    Own(Box<wmall_client::Plan>, Option<Box<Checkout>>),
     /// Signs a council decision, and sends it if it has enough signatures then.
     Decision(Box<CheckedDraft>),
     Import(Box<(Export, Program, MemberSecret)>),
@@ -74,6 +74,11 @@ struct Action {
 #[derive(Default)]
 pub(super) struct Actions(Mutex<VecDeque<Arc<Action>>>);
 
+fn failed(error: PlanError) -> State {
+    let in_doubt = if let PlanError::Send(failed) = &error { failed.in_doubt } else { None };
+    State::Failed(error.into(), in_doubt.map(|(id, _)| id))
+}
+
 fn executed(site: &Site, proof: &FinalReceipt) -> State {
     site.sent(proof.header.sequence.0);
     State::Final(proof.receipt.id.into())
@@ -82,26 +87,23 @@ fn executed(site: &Site, proof: &FinalReceipt) -> State {
 async fn send(
     site: &Site,
     key: &KeyFile,
-    (unsigned, fee): (Unsigned, u64),
+    plan: wmall_client::Plan,
     checkout: Option<&Checkout>,
 ) -> Result<State> {
-    let simulated = site.chain.simulate(&unsigned, &[key.public()]).await?;
-    if let Some(why) =
-        simulated.reason.or((simulated.fee > fee).then(|| "the fee has risen since your review".into()))
-    {
-        return Err(invalid(why).hint("Nothing was sent. Start the action again."));
-    }
+    let planner = site.chain.planner(key);
+    planner.recheck(&plan).await?;
     if let Some(checkout) = checkout {
         checkout.begin(site).await?;
     }
-    let (state, has_succeeded) = match site.chain.execute(key, unsigned.body, Stage::Final).await {
+    let (state, has_succeeded) = match planner.send(plan, Stage::Final).await {
         Ok(done) => match done.acknowledged {
             Acknowledged::Final(proof) => (executed(site, &proof), Some(proof.receipt.code == 0)),
             Acknowledged::Ordered(_) => (State::Final(done.id), None),
         },
-        Err(failed) => {
-            let in_doubt = failed.in_doubt.map(|(id, _)| id);
-            (State::Failed(failed.error.into(), in_doubt), in_doubt.is_none().then_some(false))
+        Err(error) => {
+            let state = failed(error);
+            let has_failed = matches!(state, State::Failed(_, None));
+            (state, has_failed.then_some(false))
         }
     };
     if let Some((checkout, is_placed)) = checkout.zip(has_succeeded) {
@@ -142,9 +144,7 @@ impl Action {
                 .hint("Nothing was sent. Start the action again."));
         }
         match plan {
-            Plan::Own(unsigned, fee, checkout) => {
-                Box::pin(send(site, &key, (*unsigned, fee), checkout.as_deref())).await
-            }
+            Plan::Own(plan, checkout) => Box::pin(send(site, &key, *plan, checkout.as_deref())).await,
             Plan::Catalogue(import) => {
                 let updated = Box::pin(import.run(site, &key)).await?;
                 Ok(State::Imported { recorded: updated.changed, repeated: updated.unchanged })
@@ -166,7 +166,8 @@ impl Action {
     }
 
     fn status(&self) -> Vec<Block> {
-        let (path, home) = (format!("/actions/{}", self.id), ("back_to_wallet", "/".to_string()));
+        let path = format!("/actions/{}", self.id);
+        let home = ("back_to_wallet", "/".to_string());
         let status = |text, grade| Block::Facts(vec![("status", cells::badge(text, grade))]);
         match self.state.borrow().clone() {
             State::InReview => vec![
@@ -220,7 +221,8 @@ impl Actions {
             let idle = all.iter().position(|action| !matches!(*action.state.borrow(), State::Running(_)));
             all.remove(idle.ok_or_else(|| unavailable("busy", "too many actions are running"))?);
         }
-        let (id, state) = (format!("{:.32}", secret()), watch::Sender::new(State::InReview));
+        let id = format!("{:.32}", secret());
+        let state = watch::Sender::new(State::InReview);
         let reply = Reply::Redirect(format!("/actions/{id}"));
         all.push_back(Arc::new(Action {
             id,
@@ -270,10 +272,12 @@ impl Actions {
 
     pub(super) async fn confirm(&self, id: &str, site: &Arc<Site>, key: &KeyFile) -> Result<Reply> {
         let action = self.find(id)?;
-        let (mut state, plan) =
-            (action.state.subscribe(), action.plan.lock().unwrap_or_else(PoisonError::into_inner).take());
+        let mut state = action.state.subscribe();
+        let plan = action.plan.lock().unwrap_or_else(PoisonError::into_inner).take();
         if let Some(plan) = plan {
-            let (action, site, key) = (action.clone(), site.clone(), key.clone());
+            let action = action.clone();
+            let site = site.clone();
+            let key = key.clone();
             action.state.send_replace(State::Running(0));
             tokio::spawn(async move {
                 let outcome = Box::pin(action.run(plan, &site, key)).await;

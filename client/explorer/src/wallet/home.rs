@@ -1,7 +1,7 @@
 //! The wallet's first page, and its response to an explorer's challenge.
 
 use wmall_chain_api::KeyFile;
-use wmall_dashboard::{Block, Document};
+use wmall_pages::{Block, Document};
 
 use crate::cells::{self, account_path};
 use crate::error::{Result, invalid};
@@ -50,8 +50,8 @@ pub(super) async fn page(visit: &Visit<'_>, key: &KeyFile, has_phrase: bool) -> 
         .section("Your address", address))
 }
 
-pub(super) fn sign_in(key: &KeyFile, form: &Params) -> Result<Reply> {
-    let signed = sign_challenge(form.text("challenge"), key, &key.account());
+pub(super) fn sign_in(key: &KeyFile, challenge: &str) -> Result<Reply> {
+    let signed = sign_challenge(challenge, key, &key.account());
     let (url, response) = signed.ok_or_else(|| {
         invalid("this is not a challenge").hint("Copy the whole text from the explorer's sign-in page.")
     })?;

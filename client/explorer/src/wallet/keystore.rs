@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use bip39::Mnemonic;
 use wmall_chain_api::{KeyFile, SealError};
-use wmall_dashboard::{Block, Document, Field, Form};
+use wmall_pages::{Block, Document, Field, Form};
 
 use crate::error::{Result, denied, invalid, unavailable};
 use crate::http::{Params, Reply, Request};

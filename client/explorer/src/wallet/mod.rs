@@ -8,13 +8,13 @@
 //! - A form must come from the wallet's own origin.
 
 mod actions;
+mod dialog;
 mod forms;
 mod home;
 mod keystore;
 mod mall;
-mod plans;
 mod request;
-mod wmall;
+mod review;
 
 use std::io;
 use std::net::Ipv4Addr;
@@ -22,6 +22,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use axum::body::Bytes;
 use axum::http::header;
 use axum::response::Response;
 use axum::serve::Listener;
@@ -29,17 +30,18 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use wmall_chain_api::{AddressSecret, KeyFile, MemberSecret};
 use wmall_client::{ChainClient, Client};
-use wmall_dashboard::Frame;
+use wmall_pages::{Form, Frame};
 use wmall_runtime::Bounded;
 
 use self::actions::Actions;
+use self::dialog::Dialog;
 pub use self::keystore::KeySource;
 use self::keystore::Keystore;
 use self::mall::cart::Carts;
-use self::plans::Planner;
 use crate::error::{Result, denied};
-use crate::http::{self, CONNECTIONS, Handler, Reply, Request};
-use crate::pages::{self, path::parsed};
+use crate::http::{self, CONNECTIONS, Handler, Params, Reply, Request};
+use crate::pages;
+use crate::pages::path::parsed;
 use crate::sign_in::{is_same, secret};
 use crate::site::{Site, Visit};
 
@@ -127,8 +129,8 @@ impl Server {
         if !is_same(request.header(header::HOST), &self.host) {
             return Err(denied("this is not the wallet's address", REOPEN));
         }
-        let (has_session, home) =
-            (is_same(request.cookie(COOKIE), &self.session), Reply::Redirect("/".into()));
+        let has_session = is_same(request.cookie(COOKIE), &self.session);
+        let home = Reply::Redirect("/".into());
         if request.path == "/open" && !has_session {
             if !is_same(request.query.text("key"), &self.link_key)
                 || self.is_link_used.swap(true, Ordering::Relaxed)
@@ -149,39 +151,49 @@ impl Server {
         Ok((request.path == "/open").then_some(home))
     }
 
+    async fn form(
+        &self,
+        visit: &Visit<'_>,
+        key: &KeyFile,
+        name: &str,
+        values: &Params,
+        file: Option<&Bytes>,
+    ) -> Result<Reply> {
+        let mut dialog = Dialog {
+            visit,
+            chain: &self.site.chain,
+            key,
+            member_secret: self.member_secret.as_ref(),
+            carts: &self.carts,
+            values,
+            file,
+            form: Form::post(format!("/do/{name}"), [], "Review"),
+            heading: None,
+            facts: Vec::new(),
+        };
+        let reply = async {
+            let intent = forms::run(name, &mut dialog).await?;
+            Ok(dialog.conclude(intent, &self.actions).await?)
+        };
+        reply.await.or_else(|stop| dialog.page(stop))
+    }
+
     async fn route(&self, request: &Request, visit: &Visit<'_>, key: &KeyFile) -> Result<Reply> {
-        let (planner, query) = (
-            Planner { visit, key, member_secret: self.member_secret.as_ref(), carts: &self.carts },
-            &request.query,
-        );
+        let query = &request.query;
         match (request.is_post, &request.segments()[..]) {
             (false, []) => {
                 home::page(visit, key, self.keystore.is_encrypted()).boxed().await.map(Reply::Page)
             }
-            (false, ["do", name]) => forms::page(visit, name, query, None).boxed().await.map(Reply::Page),
+            (false, ["do", name]) => self.form(visit, key, name, query, None).boxed().await,
             (true, ["do", name]) => {
-                let (form, file) = request.upload().await?;
-                let reply = match *name {
-                    "request_payment" => request::create(visit, key, &form),
-                    "pay_request" => request::read(visit, form.text("request")),
-                    "sign_in_to_explorer" => home::sign_in(key, &form),
-                    _ => planner
-                        .review(name, &form, file)
-                        .boxed()
-                        .await
-                        .and_then(|review| self.actions.add(review)),
-                };
-                // The form comes back with its values, so that a mistake loses no typing.
-                match reply {
-                    Err(error) => forms::page(visit, name, &form, Some(error)).boxed().await.map(Reply::Page),
-                    reply => reply,
-                }
+                let (values, file) = request.upload().await?;
+                self.form(visit, key, name, &values, Some(&file)).boxed().await
             }
             (false, ["cart"]) => {
                 mall::cart_page::page(visit, &self.carts, &key.account()).boxed().await.map(Reply::Page)
             }
             (true, ["cart", action]) => {
-                mall::cart_page::change(visit, (&self.carts, &key.account()), action, &request.form().await?)
+                mall::cart_page::change(visit, &self.carts, &key.account(), action, &request.form().await?)
                     .boxed()
                     .await
             }

@@ -5,8 +5,8 @@
 use qrcodegen::{QrCode, QrCodeEcc};
 use wmall_chain_api::{KeyFile, parse_amount, show_amount};
 use wmall_chain_runtime::payments::{MAX_MEMO, MAX_REFERENCE};
-use wmall_dashboard::{Block, Document};
 use wmall_ledger::AccountId;
+use wmall_pages::{Block, Document};
 
 use crate::cells;
 use crate::error::{Result, invalid};
@@ -54,7 +54,8 @@ pub(super) fn create(visit: &Visit<'_>, key: &KeyFile, form: &Params) -> Result<
 }
 
 pub(super) fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> {
-    let (fields, to) = (checked(visit, query)?, query.get::<AccountId>("to")?);
+    let fields = checked(visit, query)?;
+    let to = query.get::<AccountId>("to")?;
     if !visit.viewer.accounts.contains(&to) {
         return Err(invalid("this request is not for your account"));
     }

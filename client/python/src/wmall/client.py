@@ -51,7 +51,7 @@ class Client(Reader):
 
         Raises `WmallError` if the action fails. If the error has `in_doubt_until_ms`, the action may still execute.
         """
-        keys = [key, sponsor] if sponsor and sponsor.public != key.public else [key]
+        keys = [key, sponsor] if sponsor and sponsor.address != key.address else [key]
         outcome = execute(self._network, keys, encode_action(action), self._timeout)
         if error := outcome.error():
             raise error

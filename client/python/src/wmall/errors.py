@@ -12,5 +12,9 @@ class WmallError(Exception):
         """Id of the transaction, if it has failed on the chain or is in doubt."""
         self.result = result
         """Result code in the receipt of a failed transaction."""
+        self.result_name: str | None = None
+        """Name of that result code, such as `insufficient_balance`."""
+        self.hint: str | None = None
+        """What to try after that result."""
         self.in_doubt_until_ms: int | None = None
         """If set, `transaction` may still execute until this block time."""

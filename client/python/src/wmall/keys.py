@@ -1,5 +1,6 @@
 """Secret keys and member secrets, in the command line's file formats."""
 
+import copy
 import os
 import re
 import secrets
@@ -8,7 +9,7 @@ from pathlib import Path
 from blake3 import blake3
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
-from .addresses import show
+from .addresses import parse_account, show
 from .codec import derive
 from .errors import WmallError
 
@@ -32,7 +33,7 @@ def _read_secret(path: str | Path, head: str, *, private: bool) -> bytes:
 
 
 class Key:
-    """An Ed25519 secret key."""
+    """An Ed25519 secret key. `address` is the account for which it signs."""
 
     def __init__(self, seed: bytes) -> None:
         if len(seed) != 32:
@@ -40,6 +41,12 @@ class Key:
         self._key = Ed25519PrivateKey.from_private_bytes(seed)
         self.public: bytes = self._key.public_key().public_bytes_raw()
         self.address: str = show("wmall", derive("account", self.public))
+
+    def for_account(self, address: str) -> "Key":
+        """Returns the key as a signer of an account that has it as a replacement. `save` stores only the key."""
+        signer = copy.copy(self)
+        signer.address = show("wmall", parse_account(address))
+        return signer
 
     @classmethod
     def generate(cls) -> "Key":

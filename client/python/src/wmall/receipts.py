@@ -6,7 +6,7 @@ from typing import Any, NamedTuple
 
 from .codec import decode, derive, encode
 from .errors import WmallError
-from .generated import MODULES, RESULT_CODES, Action, Body, DecodedEvent, Receipt, Unsigned
+from .generated import MODULES, RESULT_CODES, RESULT_NAMES, Action, Body, DecodedEvent, Receipt, Unsigned
 from .keys import Key
 
 _NAMES = {number: name for name, (number, _, _) in MODULES.items()}
@@ -49,7 +49,9 @@ class Executed:
         if self.result == 0:
             return None
         code, reason = RESULT_CODES.get(self.result, ("no_effect", f"result code {self.result}"))
-        return WmallError(code, reason, transaction=self.id, result=self.result)
+        error = WmallError(code, reason, transaction=self.id, result=self.result)
+        error.result_name, error.hint = RESULT_NAMES.get(self.result, ("unknown", None))
+        return error
 
 
 def encode_action(action: Action) -> Body:
@@ -84,7 +86,7 @@ def transaction_id(unsigned: Unsigned) -> str:
 def encode_transaction(unsigned: Unsigned, keys: Sequence[Key], *, draft: bool = False) -> bytes:
     """Signs and encodes a transaction. A draft has placeholder signatures, so it cannot execute."""
     message = bytes.fromhex(transaction_id(unsigned))
-    ordered = sorted(keys, key=lambda key: key.public)
+    ordered = sorted({key.public: key for key in keys}.values(), key=lambda key: key.public)
     signatures = [{"key": key.public, "signature": bytes(64) if draft else key.sign(message)} for key in ordered]
     return encode("Transaction", {"unsigned": unsigned, "signatures": signatures})
 

@@ -76,7 +76,7 @@ def _prepare(chain: bytes, keys: Sequence[Key], body: Body, peer: Peer) -> _Atte
         "valid_until_ms": earliest + (_next_slot() - earliest) % _SLOTS,
         "max_fee": 0,
         "fee_payer": keys[1].address if len(keys) > 1 else None,
-        "signatures": len(keys),
+        "signatures": len({key.public for key in keys}),
         "body": body,
     }
     draft = encode_transaction(unsigned, keys, draft=True)

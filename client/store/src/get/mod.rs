@@ -257,14 +257,19 @@ impl Client {
 }
 
 impl ClientInner {
+    /// Reads from any member, and asks the leader if that member does not have the record yet.
+    pub(crate) async fn read_existing(&self, query: Query) -> Result<QueryReply, RpcError> {
+        match self.read_stale(query.clone()).await {
+            Err(error) if error.code == ErrorCode::NotFound => self.read(query).await,
+            reply => reply,
+        }
+    }
+
     /// Fetches a page of a file's chunk list. The caller can verify it, so any metadata node may respond.
     /// `NotFound` may come from a lagging node, so it is confirmed with a linearizable read.
     pub(crate) async fn file_page(&self, id: FileId, first: u64) -> Result<FilePage, RpcError> {
         let query = Query::File { id, first };
-        let reply = match self.read_stale(query.clone()).await {
-            Err(error) if error.code == ErrorCode::NotFound => self.read(query).await?,
-            reply => reply?,
-        };
+        let reply = self.read_existing(query).await?;
         match reply {
             QueryReply::File(page) => Ok(page),
             _ => Err(unexpected()),

@@ -6,10 +6,11 @@
 
 use std::sync::Arc;
 
+use wmall_proto::marks::Mark;
 use wmall_proto::{ErrorCode, RpcError};
 
 /// Start of the reason of every error in decrypting.
-pub(crate) const UNDECRYPTABLE: &str = "the file cannot be decrypted";
+pub(crate) const UNDECRYPTABLE: Mark = Mark::UNDECRYPTABLE;
 pub(crate) const ID_BYTES: usize = 8;
 
 pub(super) type KeyId = [u8; ID_BYTES];

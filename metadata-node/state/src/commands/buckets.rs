@@ -1,5 +1,6 @@
 //! Creates, changes and removes buckets, and enforces their quotas.
 
+use wmall_proto::marks::Mark;
 use wmall_proto::pool::{Bucket, BucketChange, BucketRules};
 use wmall_proto::rpc::Response;
 use wmall_proto::{BucketName, ErrorCode, PoolId, PoolName, RpcError};
@@ -48,7 +49,7 @@ impl Context<'_> {
 
     pub(crate) fn bucket(&self, name: &BucketName) -> Result<Bucket, Refusal> {
         let missing = || {
-            RpcError::not_found(format!("bucket named {name}"))
+            RpcError::new(ErrorCode::NotFound, format!("{} named {name}", Mark::NO_BUCKET))
                 .hint(format!("create it with `wmall bucket create {name}`"))
         };
         let bucket: Option<Bucket> = self.txn.get(&keys::bucket(name))?;

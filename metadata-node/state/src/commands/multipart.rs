@@ -5,6 +5,7 @@
 
 use bincode::{Decode, Encode};
 use wmall_proto::attributes::{Attributes, MAX_PART_NUMBER, MULTIPART_EXPIRY_MS, Multipart, Part};
+use wmall_proto::marks::Mark;
 use wmall_proto::pool::Bucket;
 use wmall_proto::rpc::Response;
 use wmall_proto::{BucketName, ErrorCode, ObjectName, RpcError, UploadId};
@@ -45,7 +46,9 @@ impl StoredMultipart {
     ) -> Result<Self, RpcError> {
         let found = found
             .filter(|upload| !upload.ended && upload.made_at == bucket.made_at && upload.place.1 == *name);
-        found.ok_or_else(|| RpcError::not_found(format!("multipart upload {id} of {}/{name}", bucket.name)))
+        found.ok_or_else(|| {
+            RpcError::new(ErrorCode::NotFound, format!("{} {id} of {}/{name}", Mark::NO_UPLOAD, bucket.name))
+        })
     }
 }
 

@@ -20,17 +20,19 @@ use wmall_proto::chunk::{ChunkView, MAX_CHUNKS_PER_COMMIT, PieceState, PieceView
 use wmall_proto::file::{FilePage, ObjectEntry, ObjectRecord, TrashEntry};
 use wmall_proto::job::Job;
 use wmall_proto::layout::LayoutDraft;
+use wmall_proto::marks::Mark;
 use wmall_proto::pool::Bucket;
 use wmall_proto::rpc::{Query, QueryReply};
 use wmall_proto::status::Mute;
-use wmall_proto::{BucketName, ChunkId, DiskId, FileId, ObjectName, PgId, PoolId, Role, RpcError, Topology};
+use wmall_proto::{
+    BucketName, ChunkId, DiskId, ErrorCode, FileId, ObjectName, PgId, PoolId, Role, RpcError, Topology,
+};
 
 use crate::derived::{Counters, Derived};
 use crate::lists::StoredFile;
 use crate::queries::places::Places;
 use crate::txn::decode;
 use crate::{State, keys};
-
 pub use challenge_targets::Expected;
 pub use grades::Margins;
 pub use missing::Listing;
@@ -212,7 +214,7 @@ impl State {
 
     fn bucket(&self, name: &BucketName) -> Result<Bucket, QueryError> {
         let stored = self.store.get(&keys::bucket(name))?;
-        let missing = || RpcError::not_found(format!("bucket named {name}"));
+        let missing = || RpcError::new(ErrorCode::NotFound, format!("{} named {name}", Mark::NO_BUCKET));
         let bucket: Bucket = decode(&stored.ok_or_else(missing)?)?;
         if bucket.removing { Err(missing().into()) } else { Ok(bucket) }
     }

@@ -61,9 +61,9 @@ fn open_once_released(config: &sled::Config) -> Result<sled::Db, sled::Error> {
     }
 }
 
-/// Returns whether `error` is a lock conflict, which sled reports only in the message text.
+/// Returns whether `error` can be a lock conflict. sled gives that a kind that no error of the operating system has.
 fn is_locked(error: &sled::Error) -> bool {
-    error.to_string().contains("could not acquire lock")
+    matches!(error, sled::Error::Io(error) if error.kind() == std::io::ErrorKind::Other)
 }
 
 impl SledStore {

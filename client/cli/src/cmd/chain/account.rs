@@ -4,12 +4,11 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use wmall_chain_api::{ChainApiClient, Hex, KeyFile, parse_public_key};
-use wmall_chain_runtime::wmall;
-use wmall_chain_runtime::{points, reserve, settlement};
+use wmall_chain_runtime::{points, reserve, settlement, wmall};
 use wmall_client::ChainClient;
 use wmall_ledger::{AccountId, BadAddress, fee_pot, held, pot};
 
-use crate::exit::Failure;
+use crate::exit::{Failure, Outcome};
 
 const ASSETS_MODULE: u16 = 1;
 
@@ -28,12 +27,12 @@ pub(crate) enum AccountOf {
     Key(PathBuf),
 }
 
-pub(crate) fn load(file: &Path) -> Result<KeyFile, Failure> {
+pub(crate) fn load(file: &Path) -> Outcome<KeyFile> {
     KeyFile::load(file).map_err(|e| Failure::local("cannot load the key file", &e))
 }
 
 /// Returns the account's id, loading its key file if necessary.
-pub(crate) fn id_of(account: AccountOf) -> Result<AccountId, Failure> {
+pub(crate) fn id_of(account: AccountOf) -> Outcome<AccountId> {
     Ok(match account {
         AccountOf::Name(id) => AccountId(id.0),
         AccountOf::Key(file) => load(&file)?.account(),
@@ -95,13 +94,14 @@ impl std::str::FromStr for Recipient {
 impl Recipient {
     /// Returns the account. Rejects an escrow account of the ledger, and hexadecimal digits that are a public key
     /// which the chain knows.
-    pub(crate) async fn checked(self, chain: &ChainClient) -> Result<AccountId, Failure> {
+    pub(crate) async fn checked(self, chain: &ChainClient) -> Outcome<AccountId> {
         if let Some(name) = escrow_name(self.id) {
             let why =
                 format!("this is the ledger's own account {name}, from which nothing sent can be recovered");
             return Err(Failure::usage(why).hint("nothing was sent; use the payee's address"));
         }
-        let (owner, genesis) = (AccountId::of(&self.id.0), chain.genesis());
+        let owner = AccountId::of(&self.id.0);
+        let genesis = chain.genesis();
         let is_used = async |account: AccountId| {
             let found = chain.any().await.ok()?.account(account.into(), None).await.ok()?;
             Some(!found.holdings.is_empty() || found.nonces.iter().any(|nonce| *nonce > 0))
@@ -128,4 +128,9 @@ impl Recipient {
 
 pub(crate) fn parse_key(text: &str) -> Result<Hex, String> {
     parse_public_key(text).map(Hex)
+}
+
+/// Loads a key as a signer of `account`, or of its own account.
+pub(crate) fn load_for(file: &Path, account: Option<AccountId>) -> Outcome<KeyFile> {
+    load(file).map(|key| key.for_account(account.unwrap_or(key.account())))
 }

@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Args;
 use futures_util::{StreamExt, stream};
-pub(crate) use wmall_chain_api::show_amount;
 use wmall_chain_runtime::issuers::AssetInfo;
-use wmall_client::ChainClient;
-use wmall_ledger::AssetId;
+use wmall_chain_runtime::{Part, Style, description};
+use wmall_client::{ChainClient, PlanError};
+use wmall_ledger::{AssetId, Body};
 
-use crate::exit::Failure;
+use crate::exit::{Failure, Outcome};
+pub(crate) use wmall_chain_api::show_amount;
 
 /// Maximum number of assets whose symbols one command looks up. Further ones are shown by id.
 const MAX_LABELS: usize = 64;
@@ -38,14 +39,14 @@ pub(crate) fn parse_symbol(text: &str) -> Result<String, String> {
 }
 
 impl AssetOf {
-    pub(crate) async fn info(&self, chain: &ChainClient) -> Result<AssetInfo, Failure> {
+    pub(crate) async fn info(&self, chain: &ChainClient) -> Outcome<AssetInfo> {
         Ok(match self {
             Self::Id(id) => chain.asset(*id).await?,
             Self::Symbol(symbol) => chain.asset_by_symbol(symbol).await?,
         })
     }
 
-    pub(crate) async fn id(&self, chain: &ChainClient) -> Result<AssetId, Failure> {
+    pub(crate) async fn id(&self, chain: &ChainClient) -> Outcome<AssetId> {
         match self {
             Self::Id(id) => Ok(*id),
             Self::Symbol(_) => Ok(self.info(chain).await?.id),
@@ -77,7 +78,7 @@ fn parse_units(text: &str) -> Result<u64, String> {
 
 impl AmountArgs {
     /// Returns the asset's id, and the quantity in units.
-    pub(crate) async fn of(&self, chain: &ChainClient, asset: &AssetOf) -> Result<(AssetId, u64), Failure> {
+    pub(crate) async fn of(&self, chain: &ChainClient, asset: &AssetOf) -> Outcome<(AssetId, u64)> {
         let Some(amount) = &self.amount else { return Ok((asset.id(chain).await?, self.units.unwrap_or(0))) };
         let info = asset.info(chain).await?;
         Ok((info.id, parse_amount(amount, info.asset.decimals)?))
@@ -85,39 +86,8 @@ impl AmountArgs {
 }
 
 /// Converts an amount such as `2.50` to units.
-pub(crate) fn parse_amount(text: &str, decimals: u8) -> Result<u64, Failure> {
+pub(crate) fn parse_amount(text: &str, decimals: u8) -> Outcome<u64> {
     wmall_chain_api::parse_amount(text, decimals).map_err(Failure::usage)
-}
-
-/// Splits a description around `N units of asset ID`. Quoted text, which comes from users, is not searched.
-fn find_quantity(text: &str) -> Option<(&str, AssetId, u64, &str)> {
-    const MARK: &str = " units of asset ";
-    let at = text.split('"').next()?.find(MARK)?;
-    let (left, right) = (&text[..at], &text[at + MARK.len()..]);
-    let is_digit = |letter: char| letter.is_ascii_digit();
-    let (before, after) = (left.trim_end_matches(is_digit), right.trim_start_matches(is_digit));
-    let asset = AssetId(right.strip_suffix(after)?.parse().ok()?);
-    Some((before, asset, left.strip_prefix(before)?.parse().ok()?, after))
-}
-
-/// Returns the assets in the description of an action.
-pub(crate) fn assets_in(text: &str) -> impl Iterator<Item = AssetId> {
-    std::iter::successors(find_quantity(text), |(.., rest)| find_quantity(rest)).map(|(_, asset, ..)| asset)
-}
-
-/// Adds the symbol and decimals to the ledger's message about an insufficient balance, which counts in units.
-pub(crate) async fn with_amounts(chain: &ChainClient, reason: String) -> String {
-    let figures = reason.strip_prefix("insufficient balance: has ").unwrap_or_default();
-    let numbers = Vec::from_iter(
-        figures.split(|c: char| !c.is_ascii_digit()).filter_map(|word| word.parse::<u64>().ok()),
-    );
-    let [has, needs, asset] = numbers[..] else { return reason };
-    let asset = AssetId(asset as u32);
-    let labels = Labels::of(chain, [asset]).await;
-    match labels.get(asset) {
-        Some(_) => format!("{reason}, that is {} of {}", labels.show(asset, has), labels.show(asset, needs)),
-        None => reason,
-    }
 }
 
 /// The symbols and decimals of some assets.
@@ -132,6 +102,37 @@ impl Labels {
         Self(found.into_iter().flatten().map(|info| (info.id, info)).collect())
     }
 
+    /// Calls `render` twice: to find the assets that it names, and then with their symbols and decimals.
+    pub(crate) async fn render<T>(chain: &ChainClient, render: impl Fn(&mut Style<'_>) -> T) -> T {
+        let mut assets = Vec::new();
+        let mut merchants = BTreeSet::new();
+        render(&mut |part| {
+            match part {
+                Part::Amount { asset, .. } | Part::Asset(asset) => assets.push(*asset),
+                Part::Points { merchant, .. } => merchants.extend([*merchant]),
+                _ => {}
+            }
+            None
+        });
+        let lookups = stream::iter(&merchants).take(MAX_LABELS).map(|merchant| chain.points(merchant));
+        let programs: Vec<_> = lookups.buffered(CONCURRENT_LOOKUPS).collect().await;
+        let points =
+            BTreeMap::from_iter(programs.iter().flatten().map(|found| (found.merchant, found.asset)));
+        assets.extend(points.values());
+        let labels = Self::of(chain, assets).await;
+        render(&mut |part| match part {
+            Part::Amount { asset, units } => Some(labels.show(*asset, *units)),
+            Part::Points { merchant, units } => Some(labels.show(*points.get(merchant)?, *units)),
+            Part::Asset(asset) => Some(labels.name(*asset)),
+            _ => None,
+        })
+    }
+
+    /// Describes an action as a request.
+    pub(crate) async fn describe(chain: &ChainClient, body: &Body) -> String {
+        Self::render(chain, |style| description(body, None).render(style)).await
+    }
+
     pub(crate) fn get(&self, asset: AssetId) -> Option<&AssetInfo> {
         self.0.get(&asset)
     }
@@ -140,24 +141,6 @@ impl Labels {
     pub(crate) fn name(&self, asset: AssetId) -> String {
         let terms = self.get(asset).and_then(|info| info.terms.as_ref());
         terms.map_or_else(|| format!("asset {asset}"), |terms| terms.symbol.clone())
-    }
-
-    /// Looks up the assets in descriptions of actions, for [`Self::apply`].
-    pub(crate) async fn of_texts<'a>(
-        chain: &ChainClient,
-        texts: impl IntoIterator<Item = &'a String>,
-    ) -> Self {
-        Self::of(chain, Vec::from_iter(texts.into_iter().flat_map(|text| assets_in(text)))).await
-    }
-
-    /// Shows the quantities in the description of an action with the asset's symbol and decimals.
-    pub(crate) fn apply(&self, text: &str) -> String {
-        match find_quantity(text) {
-            Some((before, asset, units, after)) if self.get(asset).is_some() => {
-                format!("{before}{}{}", self.show(asset, units), self.apply(after))
-            }
-            _ => text.into(),
-        }
     }
 
     /// Returns a text such as `2.50 TEA`.
@@ -169,16 +152,17 @@ impl Labels {
     }
 }
 
+/// Converts the planner's error, with its amounts as people write them.
+pub(crate) async fn with_amounts(chain: &ChainClient, mut error: PlanError) -> Failure {
+    if let PlanError::Rejected(rejection) = &mut error {
+        rejection.reason = Labels::render(chain, |style| rejection.render(style)).await;
+    }
+    error.into()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_quantity_is_found_in_a_description_but_not_in_a_memo() {
-        let found = find_quantity("a hold of 250 units of asset 12 for ab");
-        assert_eq!(found, Some(("a hold of ", AssetId(12), 250, " for ab")));
-        assert_eq!(find_quantity("hold 1 voided, memo \"5 units of asset 1\""), None);
-    }
 
     #[test]
     fn an_amount_is_exact_or_rejected_with_the_reason() {

@@ -16,7 +16,7 @@ use super::amount::{AmountArgs, AssetOf, parse_amount, parse_symbol, show_amount
 use super::payment::{NoteArgs, pay};
 use super::transaction::{ExecuteArgs, execute};
 use crate::cmd::context::Context;
-use crate::exit::Failure;
+use crate::exit::{Failure, Outcome};
 use crate::output::{Listing, printable};
 
 #[derive(Debug, Subcommand)]
@@ -130,27 +130,20 @@ fn malformed(error: serde_json::Error) -> Failure {
     Failure::local("cannot read the validator's description of an asset", &error)
 }
 
-pub(crate) async fn run(
-    context: &Context,
-    chain: &ChainClient,
-    command: AssetCommand,
-) -> Result<(), Failure> {
+pub(crate) async fn run(context: &Context, chain: &ChainClient, command: AssetCommand) -> Outcome {
     match command {
         AssetCommand::Create { symbol, name, decimals, cap, freezable, execute: args } => {
-            let (name, cap) = (
-                name.unwrap_or_else(|| symbol.clone()),
-                cap.map(|cap| parse_amount(&cap, decimals)).transpose()?,
-            );
+            let name = name.unwrap_or_else(|| symbol.clone());
+            let cap = cap.map(|cap| parse_amount(&cap, decimals)).transpose()?;
             let act = issuers::Act::Create { name, decimals, terms: AssetTerms { symbol, cap, freezable } };
             execute(context, chain, act.body(), &args).await
         }
         AssetCommand::Issue { asset, to, amount, note, execute } => {
-            let ((asset, units), to) = (amount.of(chain, &asset).await?, to.checked(chain).await?);
-            let (act, plain) = (
-                payments::Act::Issue { asset, to, units, note: note.note() },
-                assets::Act::Issue { asset, to, units },
-            );
-            pay(context, chain, (&act, Some(plain.body())), &execute).await
+            let (asset, units) = amount.of(chain, &asset).await?;
+            let to = to.checked(chain).await?;
+            let act = payments::Act::Issue { asset, to, units, note: note.note() };
+            let plain = assets::Act::Issue { asset, to, units };
+            pay(context, chain, &act, Some(plain.body()), &execute).await
         }
         AssetCommand::Burn { asset, amount, execute: args } => {
             let (asset, units) = amount.of(chain, &asset).await?;
@@ -170,16 +163,11 @@ pub(crate) async fn run(
             execute(context, chain, act.body(), &args).await
         }
         AssetCommand::Ls => {
-            let (mut listing, mut from) = (Listing::new(context.format, COLUMNS), 0);
-            loop {
-                let page = chain.query("issuers", json!({ "assets": { "from": from } })).await?;
-                let page: Vec<Shown> = serde_json::from_value(page).map_err(malformed)?;
-                listing.page(&page, Shown::row)?;
-                match page.last().and_then(|last| last.id.checked_add(1)) {
-                    Some(next) if next > from => from = next,
-                    _ => return listing.end(),
-                }
-            }
+            let fetch =
+                async |from| Ok(chain.query_as("issuers", json!({ "assets": { "from": from } })).await?);
+            Listing::new(context.format, COLUMNS)
+                .by_id(fetch, |asset: &Shown| asset.id.into(), Shown::row)
+                .await
         }
         AssetCommand::Show { asset } => {
             let shown: Shown = serde_json::from_value(json!(asset.info(chain).await?)).map_err(malformed)?;

@@ -7,7 +7,6 @@ use clap::Subcommand;
 use schemars::JsonSchema;
 use serde::Serialize;
 use wmall_chain_api::{Hex, KeyFile};
-
 use wmall_chain_runtime::records::{MAX_DATA, Record};
 use wmall_client::{ChainClient, IngestedFile};
 use wmall_ledger::{AssetId, Transaction, decode, show_key};
@@ -15,21 +14,19 @@ use wmall_ledger::{AssetId, Transaction, decode, show_key};
 use super::account::{AccountOf, SignArgs, id_of, load, parse_account};
 use super::amount::{AssetOf, Labels};
 use super::council::{self, CouncilCommand};
-use super::export;
 use super::genesis::{GenesisCommand, genesis};
 use super::history::{self, HistoryArgs};
 use super::hold::{self, HoldCommand};
 use super::init::{self, ChainInitArgs};
 use super::key::{self, KeyCommand};
 use super::payment::{self, TransferArgs};
-use super::status;
+use super::token::{self, TokenArgs};
 use super::transaction::{self, ExecuteArgs, SendArgs};
+use super::verify::{self, VerifyArgs};
+use super::{export, status};
 use crate::cmd::context::Context;
 use crate::cmd::files::read;
-
-use super::token::{self, TokenArgs};
-use super::verify::{self, VerifyArgs};
-use crate::exit::Failure;
+use crate::exit::{Failure, Outcome};
 use crate::output::table;
 use crate::progress::Shown;
 
@@ -195,7 +192,7 @@ pub(crate) enum ChainCommand {
 }
 
 impl Context {
-    pub(crate) fn chain(&self) -> Result<ChainClient, Failure> {
+    pub(crate) fn chain(&self) -> Outcome<ChainClient> {
         let config = self.client_config()?;
         let chain = config.chain.as_ref().ok_or_else(|| {
             Failure::usage("the client configuration has no chain")
@@ -207,7 +204,7 @@ impl Context {
     }
 }
 
-pub(crate) async fn run(context: &Context, command: ChainCommand) -> Result<(), Failure> {
+pub(crate) async fn run(context: &Context, command: ChainCommand) -> Outcome {
     match command {
         ChainCommand::Key(command) => return key::key(context, command),
         ChainCommand::Token(args) => return token::create(context, args),
@@ -222,7 +219,7 @@ pub(crate) async fn run(context: &Context, command: ChainCommand) -> Result<(), 
         ChainCommand::Ready { key, address, out } => {
             council::ready(&chain, &load(&key)?, &address, &out).await
         }
-        ChainCommand::Audit { from, to, trust } => export::audit(context, &chain, (from, to), trust).await,
+        ChainCommand::Audit { from, to, trust } => export::audit(context, &chain, from, to, trust).await,
         ChainCommand::Export { height, dir } => export::export(&chain, height, &dir).await,
         ChainCommand::Status => status::status(context, &chain).await,
         ChainCommand::Seats => seats(context, &chain).await,
@@ -256,7 +253,7 @@ pub(crate) async fn run(context: &Context, command: ChainCommand) -> Result<(), 
         ChainCommand::Account { account } => account_of(context, &chain, account).await,
         ChainCommand::History(args) => history::history(context, &chain, args).await,
         ChainCommand::Statement { account, asset } => {
-            history::statement(context, &chain, (id_of(account)?, asset.id(&chain).await?)).await
+            history::statement(context, &chain, id_of(account)?, asset.id(&chain).await?).await
         }
         ChainCommand::Tx { id, out } => transaction::show(context, &chain, id, out.as_deref()).await,
         ChainCommand::Block { height } => {
@@ -282,7 +279,7 @@ pub(crate) async fn run(context: &Context, command: ChainCommand) -> Result<(), 
 }
 
 /// Reads the data of a record, and stops as soon as it exceeds the limit.
-fn read_record(file: &Path) -> Result<Vec<u8>, Failure> {
+fn read_record(file: &Path) -> Outcome<Vec<u8>> {
     let mut data = Vec::new();
     let read =
         std::fs::File::open(file).and_then(|file| file.take(MAX_DATA as u64 + 1).read_to_end(&mut data));
@@ -305,7 +302,7 @@ async fn ingest(
     key: &KeyFile,
     check: bool,
     files: &[PathBuf],
-) -> Result<(), Failure> {
+) -> Outcome {
     let mut all = Vec::new();
     for file in files {
         let length = std::fs::metadata(file).map_or(0, |file| file.len());
@@ -331,7 +328,7 @@ async fn ingest(
     })
 }
 
-async fn seats(context: &Context, chain: &ChainClient) -> Result<(), Failure> {
+async fn seats(context: &Context, chain: &ChainClient) -> Outcome {
     let view = chain.validators().await?;
     context.format.print(&view, |view| {
         let row = |seat: &wmall_chain_api::SeatView| {
@@ -368,7 +365,7 @@ struct Balance {
     decimals: Option<u8>,
 }
 
-async fn account_of(context: &Context, chain: &ChainClient, account: AccountOf) -> Result<(), Failure> {
+async fn account_of(context: &Context, chain: &ChainClient, account: AccountOf) -> Outcome {
     let id = id_of(account)?;
     let (holdings, height) = chain.holdings(&id).await?;
     let labels = Labels::of(chain, holdings.iter().map(|holding| holding.asset)).await;

@@ -7,18 +7,16 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
 use wmall_chain_api::{Hex, KeyFile};
-use wmall_chain_runtime::{decode_act, market, shielded, wmall};
-use wmall_client::{ChainClient, CheckedDraft, InvalidDraft, Provable};
-use wmall_ledger::Unsigned;
+use wmall_chain_runtime::{decode_act, shielded, wmall};
+use wmall_client::{ChainClient, SigningAs};
 use wmall_ledger::json::Decimal;
-use wmall_ledger::{AccountId, AssetId, Body, Transaction, decode, encode, show_key};
+use wmall_ledger::{AccountId, AssetId, Transaction, Unsigned, decode, encode, show_key};
 
 use super::account::{SignArgs, load};
 use super::amount::Labels;
-use super::receipt::summary;
 use crate::cmd::context::Context;
 use crate::cmd::files::{read, replace};
-use crate::exit::Failure;
+use crate::exit::{Failure, Outcome};
 use crate::output::{printable, time};
 
 #[derive(Debug, Subcommand)]
@@ -56,22 +54,12 @@ pub(crate) struct Draft {
     signed_by: Vec<Hex>,
 }
 
-impl From<InvalidDraft> for Failure {
-    fn from(error: InvalidDraft) -> Self {
-        Self::usage(error).hint(match error {
-            InvalidDraft::OtherChain => "choose that chain's configuration with --config",
-            InvalidDraft::Complete => "send it with `chain submit`",
-            _ => "nothing was signed; `wmall chain draft show` shows what the file does",
-        })
-    }
-}
-
 pub(super) fn parse_shared(text: &str) -> Result<AccountId, String> {
     if text == "foundation" { Ok(wmall::foundation()) } else { text.parse().map_err(|why| format!("{why}")) }
 }
 
 /// Rejects an output path that holds something other than a `T`, such as a key.
-pub(crate) fn check_replaceable<T: bincode::Decode<()>>(out: &Path) -> Result<(), Failure> {
+pub(crate) fn check_replaceable<T: bincode::Decode<()>>(out: &Path) -> Outcome {
     if !out.metadata().is_ok_and(|meta| meta.is_file() && meta.len() > 0) || decode::<T>(&read(out)?).is_ok()
     {
         return Ok(());
@@ -81,7 +69,7 @@ pub(crate) fn check_replaceable<T: bincode::Decode<()>>(out: &Path) -> Result<()
 }
 
 /// Reads a transaction of this chain.
-pub(crate) fn read_draft(chain: &ChainClient, file: &Path) -> Result<Transaction, Failure> {
+pub(crate) fn read_draft(chain: &ChainClient, file: &Path) -> Outcome<Transaction> {
     let found = decode::<Transaction>(&read(file)?)
         .ok()
         .filter(|found| found.unsigned.chain == chain.genesis().id().0.0);
@@ -98,14 +86,14 @@ pub(crate) fn how_to_sign(unsigned: &Unsigned) -> &'static str {
     }
 }
 
-async fn show(context: &Context, chain: &ChainClient, draft: &Transaction) -> Result<(), Failure> {
-    let (unsigned, text) = (&draft.unsigned, summary(&draft.unsigned));
+async fn show(context: &Context, chain: &ChainClient, draft: &Transaction) -> Outcome {
+    let unsigned = &draft.unsigned;
     let (module, action) = decode_act(&unsigned.body).unzip();
     let shown = Draft {
         id: unsigned.id().into(),
         sender: unsigned.sender,
         fee_payer: unsigned.fee_payer.unwrap_or(unsigned.sender),
-        summary: Labels::of_texts(chain, [&text]).await.apply(&text),
+        summary: Labels::describe(chain, &unsigned.body).await,
         module,
         action,
         max_fee: unsigned.max_fee,
@@ -138,61 +126,24 @@ async fn show(context: &Context, chain: &ChainClient, draft: &Transaction) -> Re
     })
 }
 
-/// Returns the account that must sign a swap besides its sender.
-fn other_party(body: &Body) -> Option<AccountId> {
-    match (decode_act(body), decode(&body.payload)) {
-        (Some(("market", _)), Ok(market::Act::Swap { with, .. })) => Some(with),
-        _ => None,
-    }
-}
-
-/// Signs a draft, unless the key belongs to none of the accounts that must sign.
-async fn sign(chain: &ChainClient, draft: Transaction, key: &KeyFile) -> Result<Transaction, Failure> {
-    let draft = CheckedDraft::new(draft, chain.genesis())?;
-    let Unsigned { sender, fee_payer, body, .. } = &draft.transaction().unsigned;
-    for account in [Some(*sender), *fee_payer, other_party(body)].into_iter().flatten() {
-        if chain
-            .keys_of(&account)
-            .await?
-            .map_or(account == key.account(), |keys| keys.contains(&key.public()))
-        {
-            return Ok(draft.sign(key)?);
-        }
-    }
-    Err(Failure::usage(format!(
-        "key {} does not sign for any account in this draft",
-        show_key(&key.public())
-    ))
-    .hint("an asset's auditor signs with `wmall hidden audit`"))
-}
-
-/// Writes a draft of the key's own account, or of `account`, with the key's signature.
-pub(super) async fn create(
+/// Signs a draft as one of its parties, shows it, and saves it.
+pub(super) async fn sign(
     context: &Context,
     chain: &ChainClient,
-    (key, account, fee_payer): (&KeyFile, Option<AccountId>, Option<AccountId>),
-    mut action: Provable,
+    draft: Transaction,
+    key: &KeyFile,
     file: &Path,
-) -> Result<(), Failure> {
-    check_replaceable::<Transaction>(file)?;
-    action.cosigner = action.cosigner.or(other_party(&action.body));
-    let draft = chain.draft_proven(account.unwrap_or(key.account()), fee_payer, &action).await?;
-    let signed = sign(chain, draft, key).await?;
+) -> Outcome {
+    let signed = chain.planner(key).check_draft(draft, SigningAs::Party).await?.sign(key)?;
     show(context, chain, &signed).await?;
     replace(file, &encode(&signed))
 }
 
-pub(super) async fn run(
-    context: &Context,
-    chain: &ChainClient,
-    command: DraftCommand,
-) -> Result<(), Failure> {
+pub(super) async fn run(context: &Context, chain: &ChainClient, command: DraftCommand) -> Outcome {
     match command {
         DraftCommand::Show { file } => show(context, chain, &read_draft(chain, &file)?).await,
         DraftCommand::Sign { sign: args, file } => {
-            let signed = sign(chain, read_draft(chain, &file)?, &load(&args.key)?).await?;
-            show(context, chain, &signed).await?;
-            replace(&file, &encode(&signed))
+            sign(context, chain, read_draft(chain, &file)?, &load(&args.key)?, &file).await
         }
     }
 }

@@ -17,7 +17,7 @@ use wmall_rbft::{ChainId, Digest, Epoch, Zip215};
 
 use crate::cmd::context::Context;
 use crate::cmd::files::{create_directory, read};
-use crate::exit::Failure;
+use crate::exit::{Failure, Outcome};
 use crate::output::line;
 use crate::progress::Shown;
 
@@ -43,7 +43,7 @@ fn name(height: u64) -> String {
     format!("block-{height}.bin")
 }
 
-fn write(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
+fn write(path: &Path, bytes: &[u8]) -> Outcome {
     wmall_runtime::key_material::protect(path)
         .and_then(|()| std::fs::write(path, bytes))
         .map_err(|e| Failure::local(format!("cannot write {}", path.display()), &e))
@@ -53,7 +53,7 @@ fn bad(why: impl ToString) -> Failure {
     Failure::check("bad_proof", why.to_string())
 }
 
-pub(crate) async fn export(chain: &ChainClient, height: u64, dir: &Path) -> Result<(), Failure> {
+pub(crate) async fn export(chain: &ChainClient, height: u64, dir: &Path) -> Outcome {
     let (block, epochs) = chain.export(height).await?;
     create_directory(dir)?;
     write(&dir.join(name(height)), &encode(&block))?;
@@ -66,10 +66,7 @@ pub(crate) async fn export(chain: &ChainClient, height: u64, dir: &Path) -> Resu
 }
 
 /// Loads the genesis in `directory`, or else that of the client's configuration.
-pub(crate) fn load_genesis(
-    context: &Context,
-    directory: Option<&Path>,
-) -> Result<wmall_ledger::Genesis, Failure> {
+pub(crate) fn load_genesis(context: &Context, directory: Option<&Path>) -> Outcome<wmall_ledger::Genesis> {
     let none = || {
         Failure::usage("the client configuration has no chain")
             .hint("pass the genesis directory with `--genesis`")
@@ -86,8 +83,9 @@ pub(crate) fn load_genesis(
 fn client(
     context: &Context,
     trust: &Trust,
-    (epochs, until): (&[CertifiedCheckpoint], Epoch),
-) -> Result<LightClient, Failure> {
+    epochs: &[CertifiedCheckpoint],
+    until: Epoch,
+) -> Outcome<LightClient> {
     let (mut client, from) = match &trust.checkpoint {
         Some(file) => {
             let (chain, known): (Digest, CertifiedCheckpoint) = decode(&read(file)?).map_err(bad)?;
@@ -107,14 +105,15 @@ fn client(
 
 pub(crate) fn verify(
     context: &Context,
-    (height, from): (u64, &Path),
+    height: u64,
+    from: &Path,
     tx: Option<Hex>,
     trust: &Trust,
     save: Option<&Path>,
-) -> Result<(), Failure> {
+) -> Outcome {
     let found: FinalBlock = decode(&read(&from.join(name(height)))?).map_err(bad)?;
     let epochs: Vec<CertifiedCheckpoint> = decode(&read(&from.join(EPOCHS))?).map_err(bad)?;
-    let client = client(context, trust, (&epochs, found.checkpoint.checkpoint.epoch))?;
+    let client = client(context, trust, &epochs, found.checkpoint.checkpoint.epoch)?;
     found.check(&client, &Zip215).map_err(bad)?;
     let header = &found.block.header;
     if header.sequence.0 != height {
@@ -147,9 +146,10 @@ pub(crate) fn verify(
 pub(crate) async fn audit(
     context: &Context,
     chain: &ChainClient,
-    (from, to): (u64, Option<u64>),
+    from: u64,
+    to: Option<u64>,
     trust: Option<PathBuf>,
-) -> Result<(), Failure> {
+) -> Outcome {
     let trusted = match trust {
         Some(file) => Some(decode::<(Digest, CertifiedCheckpoint)>(&read(&file)?).map_err(bad)?.1.checkpoint),
         None => None,

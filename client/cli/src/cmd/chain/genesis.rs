@@ -15,7 +15,7 @@ use wmall_proto::BucketName;
 
 use super::account::{load, parse_key};
 use crate::cmd::context::Context;
-use crate::exit::Failure;
+use crate::exit::{Failure, Outcome};
 use crate::output::line;
 
 #[derive(Debug, Subcommand)]
@@ -106,7 +106,7 @@ pub(crate) struct VerifiedGenesis {
     buckets: Vec<BucketName>,
 }
 
-pub(crate) fn genesis(context: &Context, command: GenesisCommand) -> Result<(), Failure> {
+pub(crate) fn genesis(context: &Context, command: GenesisCommand) -> Outcome {
     let failed = |e: &dyn std::error::Error| Failure::local("cannot use the genesis", e);
     match command {
         GenesisCommand::New {
@@ -189,7 +189,7 @@ pub(super) fn sections(channel: Option<&str>) -> Sections {
     sections
 }
 
-fn asset(text: &str) -> Result<AssetEntry, Failure> {
+fn asset(text: &str) -> Outcome<AssetEntry> {
     let malformed = || Failure::usage(format!("{text:?} is not NAME:DECIMALS:ISSUER"));
     let mut parts = text.rsplitn(3, ':');
     let issuer = parts.next().unwrap_or_default();

@@ -4,16 +4,16 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::Serialize;
 use wmall_chain_api::{Bytes, EntryView, Hex, PlaceView, Subject};
-use wmall_chain_runtime::Change;
 use wmall_chain_runtime::records::Record;
+use wmall_chain_runtime::{Change, Description, Style, description};
 use wmall_client::ChainClient;
 use wmall_ledger::{AccountId, AssetId, Receipt, Transaction, decode};
 
 use super::account::{AccountOf, address, id_of, parse_account};
 use super::amount::Labels;
-use super::receipt::{no_payment, summary};
+use super::receipt::no_payment;
 use crate::cmd::context::Context;
-use crate::exit::Failure;
+use crate::exit::{Failure, Outcome};
 use crate::format::Format;
 use crate::output::{line, table, time};
 
@@ -61,7 +61,7 @@ pub(crate) struct Entry {
     sender: Hex,
     act: String,
     #[serde(skip)]
-    summary: String,
+    description: Option<Description>,
     /// Present if this transaction only repeated the reference of the one with this id, and moved no amount.
     #[serde(skip_serializing_if = "Option::is_none")]
     repeats: Option<Hex>,
@@ -71,7 +71,7 @@ pub(crate) struct Entry {
 }
 
 impl Entry {
-    fn new(entry: &EntryView) -> Result<Self, Failure> {
+    fn new(entry: &EntryView) -> Outcome<Self> {
         let read = (!entry.transaction.0.is_empty()).then(|| decode::<Transaction>(&entry.transaction.0));
         let transaction = read.transpose().map_err(|e| Failure::local("cannot decode a transaction", &e))?;
         let unsigned = transaction.as_ref().map(|transaction| &transaction.unsigned);
@@ -84,29 +84,25 @@ impl Entry {
             code: entry.code,
             sender: unsigned.map_or(Hex([0; 32]), |unsigned| unsigned.sender.into()),
             act: unsigned.map_or(HIDDEN.into(), |unsigned| wmall_chain_runtime::describe(&unsigned.body)),
-            summary: unsigned.map_or(HIDDEN.into(), summary),
+            description: unsigned.map(|unsigned| description(&unsigned.body, receipt.as_ref())),
             repeats: receipt.as_ref().and_then(wmall_chain_runtime::first_use).map(Into::into),
             data: unsigned.and_then(|unsigned| Record::of(&unsigned.body)).map(|record| Bytes(record.data)),
         })
     }
 
-    fn row(&self, labels: &Labels) -> Vec<String> {
-        let summary = labels.apply(&self.summary);
+    fn row(&self, style: &mut Style<'_>) -> Vec<String> {
+        let summary = self.description.as_ref().map_or(HIDDEN.into(), |action| action.render(style));
         let done = match (self.code, self.repeats) {
             (0, None) => summary,
             (0, Some(first)) => format!("{summary}: {}", no_payment(first)),
             (code, _) => format!("{summary}: failed, {}", wmall_chain_runtime::explain(code)),
         };
-        let sender = if self.act == HIDDEN { "-".into() } else { address(self.sender) };
+        let sender = if self.description.is_none() { "-".into() } else { address(self.sender) };
         vec![self.height.to_string(), time(self.time_ms), self.id.to_string(), sender, done]
     }
 }
 
-pub(crate) async fn history(
-    context: &Context,
-    chain: &ChainClient,
-    args: HistoryArgs,
-) -> Result<(), Failure> {
+pub(crate) async fn history(context: &Context, chain: &ChainClient, args: HistoryArgs) -> Outcome {
     let subject = match (args.subject.account, args.subject.topic) {
         (Some(account), _) => Subject::Account(id_of(account)?.into()),
         (None, topic) => Subject::Topic(topic.unwrap_or_default()),
@@ -115,7 +111,9 @@ pub(crate) async fn history(
     if args.follow {
         return follow(context, chain, subject, from).await;
     }
-    let (mut all, mut next, mut more) = (Vec::new(), from, true);
+    let mut all = Vec::new();
+    let mut next = from;
+    let mut more = true;
     while more && all.len() < args.limit as usize {
         let wanted = PAGE.min(args.limit - all.len() as u32);
         let part = chain.history(subject.clone(), next, wanted).await?;
@@ -125,10 +123,9 @@ pub(crate) async fn history(
         }
     }
     let shown = all.iter().filter(|_| matches!(context.format, Format::Table));
-    let labels = Labels::of_texts(chain, Vec::from_iter(shown.map(|entry| &entry.summary))).await;
-    context.format.print(&all, |all| {
-        table(&["block", "time", "transaction", "sender", "act"], all.iter().map(|entry| entry.row(&labels)))
-    })?;
+    let rows =
+        Labels::render(chain, |style| Vec::from_iter(shown.clone().map(|entry| entry.row(style)))).await;
+    context.format.print(&all, |_| table(&["block", "time", "transaction", "sender", "act"], rows))?;
     if more {
         eprintln!("there may be more transactions; continue with --first {}, or raise --limit", next.height);
     }
@@ -136,17 +133,12 @@ pub(crate) async fn history(
 }
 
 /// Prints transactions as they become final, one per line.
-async fn follow(
-    context: &Context,
-    chain: &ChainClient,
-    subject: Subject,
-    from: PlaceView,
-) -> Result<(), Failure> {
+async fn follow(context: &Context, chain: &ChainClient, subject: Subject, from: PlaceView) -> Outcome {
     let mut following = chain.follow(subject, from).await?;
     while let Some(entry) = following.next().await {
         let entry = Entry::new(&entry?)?;
         match context.format {
-            Format::Table => line(&entry.row(&Labels::of_texts(chain, [&entry.summary]).await).join("  "))?,
+            Format::Table => line(&Labels::render(chain, |style| entry.row(style)).await.join("  "))?,
             format => format.print(&entry, |_| String::new())?,
         }
     }
@@ -201,14 +193,16 @@ impl BalanceChange {
 pub(crate) async fn statement(
     context: &Context,
     chain: &ChainClient,
-    (account, asset): (AccountId, AssetId),
-) -> Result<(), Failure> {
+    account: AccountId,
+    asset: AssetId,
+) -> Outcome {
     let (changes, height) = chain.statement(&account, asset).await?;
     let changes = changes.iter().map(BalanceChange::new).collect();
     let statement = Statement { account: account.into(), asset: asset.0, height, changes };
     let labels = Labels::of(chain, [asset]).await;
     context.format.print(&statement, |statement| {
-        let (name, height) = (labels.name(asset), statement.height);
+        let name = labels.name(asset);
+        let height = statement.height;
         let head = format!("{name}, complete as of block {height}; --asset selects another asset\n\n");
         let heads = ["time", "transaction", "from or to", "change", "balance"];
         head + &table(

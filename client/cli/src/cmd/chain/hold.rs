@@ -18,7 +18,7 @@ use super::payment::{NoteArgs, pay};
 use super::transaction::{ExecuteArgs, execute};
 use crate::cmd::context::Context;
 use crate::cmd::parse::parse_duration;
-use crate::exit::Failure;
+use crate::exit::{Failure, Outcome};
 use crate::output::{Listing, time};
 
 #[derive(Debug, Subcommand)]
@@ -84,9 +84,9 @@ pub(crate) struct Listed {
     until_ms: u64,
 }
 
-async fn list(context: &Context, chain: &ChainClient, account: Option<Hex>) -> Result<(), Failure> {
-    let (mut listing, mut from) =
-        (Listing::new(context.format, &["hold", "amount", "payer", "payee", "expires"]), 0u64);
+async fn list(context: &Context, chain: &ChainClient, account: Option<Hex>) -> Outcome {
+    let mut listing = Listing::new(context.format, &["hold", "amount", "payer", "payee", "expires"]);
+    let mut from = 0u64;
     loop {
         let page = chain.query("payments", json!({ "holds": { "from": from.to_string() } })).await?;
         let mut page: Vec<Listed> = serde_json::from_value(page)
@@ -105,15 +105,17 @@ async fn list(context: &Context, chain: &ChainClient, account: Option<Hex>) -> R
     }
 }
 
-pub(crate) async fn run(context: &Context, chain: &ChainClient, command: HoldCommand) -> Result<(), Failure> {
+pub(crate) async fn run(context: &Context, chain: &ChainClient, command: HoldCommand) -> Outcome {
     match command {
         HoldCommand::Place { to, amount, asset, ttl, note, execute } => {
-            let ((asset, units), to) = (amount.of(chain, &asset).await?, to.checked(chain).await?);
+            let (asset, units) = amount.of(chain, &asset).await?;
+            let to = to.checked(chain).await?;
             let duration_ms = u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX);
             pay(
                 context,
                 chain,
-                (&Act::Hold { asset, to, units, duration_ms, note: note.note() }, None),
+                &Act::Hold { asset, to, units, duration_ms, note: note.note() },
+                None,
                 &execute,
             )
             .await
@@ -144,8 +146,9 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: HoldCom
             let terms = chain.hold(id).await?;
             let amount = Labels::of(chain, [terms.asset]).await.show(terms.asset, terms.units);
             context.format.print(&OpenHold { id, terms }, |_| {
-                let (payer, payee, until) =
-                    (terms.payer.address(), terms.payee.address(), time(terms.until_ms));
+                let payer = terms.payer.address();
+                let payee = terms.payee.address();
+                let until = time(terms.until_ms);
                 format!(
                     "hold     {id}\namount   {amount}\npayer    {payer}\npayee    {payee}\nexpires  {until}"
                 )

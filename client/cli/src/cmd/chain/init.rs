@@ -26,7 +26,7 @@ use crate::cmd::context::Context;
 use crate::cmd::files::create_directory;
 use crate::cmd::nodes::cluster_init::second_port;
 use crate::cmd::nodes::join;
-use crate::exit::Failure;
+use crate::exit::{Failure, Outcome};
 use crate::output::line;
 
 /// Arguments of `chain init`.
@@ -56,11 +56,7 @@ fn failed(error: impl Error + 'static) -> Failure {
     Failure::local("cannot create the chain", &error)
 }
 
-pub(crate) async fn init(
-    context: &Context,
-    args: ChainInitArgs,
-    channel: Option<&str>,
-) -> Result<(), Failure> {
+pub(crate) async fn init(context: &Context, args: ChainInitArgs, channel: Option<&str>) -> Outcome {
     let ChainInitArgs { dir, validators, council, protocol } = args;
     if validators.len() < MIN_VALIDATORS {
         return Err(Failure::usage(format!(
@@ -103,7 +99,7 @@ pub(crate) async fn init(
     let scopes = make_buckets(&store, &genesis.id()).await?;
     for validator in &validators {
         let folder = validator_dir(&dir, &validator.name);
-        equip((&store, &config), (&folder, validator), (&files, channel), &scopes).await?;
+        equip(&store, &config, &folder, validator, &files, channel, &scopes).await?;
     }
     store.close().await;
     let folder = dir.display();
@@ -133,7 +129,7 @@ fn found(
     council: Vec<Hex>,
     channel: Option<&str>,
     protocol: ProtocolArg,
-) -> Result<(), Failure> {
+) -> Outcome {
     if let Some(there) = validators.iter().map(|v| validator_dir(dir, &v.name)).find(|folder| folder.exists())
     {
         return Err(Failure::usage(format!("{} already exists", there.display())).hint(
@@ -141,7 +137,8 @@ fn found(
                  validator name",
         ));
     }
-    let (whole, staged) = (dir.join("genesis"), dir.join("genesis.new"));
+    let whole = dir.join("genesis");
+    let staged = dir.join("genesis.new");
     if staged.exists() {
         std::fs::remove_dir_all(&staged).map_err(failed)?;
     }
@@ -160,7 +157,7 @@ fn found(
 
 /// Returns the given council keys or, if there are none, the key in `council.key`, which is generated if it
 /// is missing.
-fn council_keys(dir: &Path, named: Vec<Hex>) -> Result<Vec<Hex>, Failure> {
+fn council_keys(dir: &Path, named: Vec<Hex>) -> Outcome<Vec<Hex>> {
     if !named.is_empty() {
         return Ok(named);
     }
@@ -174,7 +171,7 @@ fn council_keys(dir: &Path, named: Vec<Hex>) -> Result<Vec<Hex>, Failure> {
     Ok(vec![Hex(key.public())])
 }
 
-fn write(dir: &Path, genesis: &GenesisFiles, validator: &MetadataAddress) -> Result<(), Failure> {
+fn write(dir: &Path, genesis: &GenesisFiles, validator: &MetadataAddress) -> Outcome {
     let folder = validator_dir(dir, &validator.name);
     create_directory(&folder)?;
     Ok(write_validator(
@@ -200,11 +197,14 @@ pub(crate) fn validator_config(MetadataAddress { name, address }: &MetadataAddre
 
 /// Gives a validator's directory the genesis, a `client.toml`, and an identity in the store.
 pub(crate) async fn equip(
-    (store, own): (&Client, &ClientConfig),
-    (folder, MetadataAddress { name, address }): (&Path, &MetadataAddress),
-    (genesis, channel): (&GenesisFiles, Option<&str>),
+    store: &Client,
+    own: &ClientConfig,
+    folder: &Path,
+    MetadataAddress { name, address }: &MetadataAddress,
+    genesis: &GenesisFiles,
+    channel: Option<&str>,
     scopes: &[Scope],
-) -> Result<(), Failure> {
+) -> Outcome {
     let copy = folder.join("genesis");
     if !GenesisFiles::new(&copy).exists() {
         genesis.copy_to(&copy).map_err(failed)?;
@@ -216,23 +216,24 @@ pub(crate) async fn equip(
     });
     let config = ClientConfig { chain, ..ClientConfig::new("identity".into(), own.metadata.clone()) };
     join::write_config(&folder.join("client.toml"), config.to_text())?;
-    enrol(store, folder, (&store_name(channel, name)?, scopes)).await
+    enrol(store, folder, &store_name(channel, name)?, scopes).await
 }
 
 /// Returns a validator's name in the store. A member's validators of two chains must not share their scopes.
-pub(crate) fn store_name(channel: Option<&str>, name: &NodeName) -> Result<NodeName, Failure> {
+pub(crate) fn store_name(channel: Option<&str>, name: &NodeName) -> Outcome<NodeName> {
     channel.map_or(Ok(name.clone()), |channel| {
         NodeName::new(format!("{channel}-{name}")).map_err(Failure::usage)
     })
 }
 
 /// Registers a validator as a user of the store with the given scopes, unless it already has an identity.
-async fn enrol(store: &Client, folder: &Path, (name, scopes): (&NodeName, &[Scope])) -> Result<(), Failure> {
+async fn enrol(store: &Client, folder: &Path, name: &NodeName, scopes: &[Scope]) -> Outcome {
     let identity = folder.join("identity");
     if Identity::exists(&identity) {
         return Ok(());
     }
-    let (role, name_of_token) = (Role::Validator, Some(name.clone()));
+    let role = Role::Validator;
+    let name_of_token = Some(name.clone());
     let token = store.create_token(role, name_of_token, scopes.to_vec(), TOKEN_TTL, false).await?;
     wmall_transport::join(&identity, &token, name).await?;
     Ok(())

@@ -9,7 +9,7 @@ use wmall_chain_api::{Hex, KeyFile, SealError};
 
 use super::account::load;
 use crate::cmd::context::Context;
-use crate::exit::Failure;
+use crate::exit::{Failure, Outcome};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum KeyCommand {
@@ -64,7 +64,7 @@ pub(crate) struct Shown {
     address: String,
 }
 
-pub(crate) fn key(context: &Context, command: KeyCommand) -> Result<(), Failure> {
+pub(crate) fn key(context: &Context, command: KeyCommand) -> Outcome {
     let key = match command {
         KeyCommand::New { file } => {
             let key = KeyFile::generate().map_err(|e| Failure::local("cannot generate a key", &e))?;
@@ -109,7 +109,7 @@ fn sealed(error: SealError) -> Failure {
 impl PassphraseArgs {
     /// Reads the passphrase from the file or the terminal. At the terminal, a new passphrase must be entered
     /// twice.
-    fn read(&self, is_new: bool) -> Result<String, Failure> {
+    fn read(&self, is_new: bool) -> Outcome<String> {
         let found = match &self.passphrase_file {
             Some(file) => {
                 let text = wmall_runtime::text::read(file)

@@ -4,18 +4,18 @@ use std::time::Duration;
 
 use clap::Args;
 use wmall_chain_runtime::assets;
-use wmall_chain_runtime::payments::{Act, Note};
+use wmall_chain_runtime::payments::{Act, Note, REFERENCE_USED};
 use wmall_chain_runtime::points::ENTRIES;
 use wmall_client::ChainClient;
 use wmall_ledger::{AccountId, Body};
 
-use super::account::{Recipient, load};
+use super::account::Recipient;
 use super::amount::{AmountArgs, AssetOf};
 use super::receipt;
 use super::transaction::{self, ExecuteArgs};
 use crate::cmd::context::Context;
 use crate::cmd::parse::parse_duration;
-use crate::exit::Failure;
+use crate::exit::{Failure, Outcome};
 
 /// The text that accompanies a payment. It needs protocol 2.
 #[derive(Debug, Args)]
@@ -53,12 +53,9 @@ pub(crate) struct TransferArgs {
     execute: ExecuteArgs,
 }
 
-pub(crate) async fn transfer(
-    context: &Context,
-    chain: &ChainClient,
-    args: TransferArgs,
-) -> Result<(), Failure> {
-    let ((asset, units), to) = (args.amount.of(chain, &args.asset).await?, args.to.checked(chain).await?);
+pub(crate) async fn transfer(context: &Context, chain: &ChainClient, args: TransferArgs) -> Outcome {
+    let (asset, units) = args.amount.of(chain, &args.asset).await?;
+    let to = args.to.checked(chain).await?;
     let plain = match args.after {
         Some(after) => {
             let at_ms = wmall_runtime::clock::now_ms() + after.as_millis() as u64;
@@ -67,7 +64,7 @@ pub(crate) async fn transfer(
         None => assets::Act::Transfer { asset, outputs: vec![(to, units)] },
     };
     let act = Act::Transfer { asset, to, units, note: args.note.note() };
-    pay(context, chain, (&act, Some(plain.body())), &args.execute).await
+    pay(context, chain, &act, Some(plain.body()), &args.execute).await
 }
 
 /// Sends `act`, unless its reference has been used. Without a note it sends `plain` if there is one, which also
@@ -75,21 +72,21 @@ pub(crate) async fn transfer(
 pub(crate) async fn pay(
     context: &Context,
     chain: &ChainClient,
-    (act, plain): (&Act, Option<Body>),
+    act: &Act,
+    plain: Option<Body>,
     args: &ExecuteArgs,
-) -> Result<(), Failure> {
+) -> Outcome {
     let note = act.note().cloned().unwrap_or_default();
     if !note.reference.is_empty()
         && !args.is_draft()
-        && let Some(first) = chain.reference(&load(&args.sign.key)?.account(), &note.reference).await?
+        && let Some(first) = chain.reference(&args.key()?.account(), &note.reference).await?
     {
         if first.content == act.content() {
             return transaction::repeated(context, chain, &first).await;
         }
         let why =
             format!("the reference {:?} was used for a different payment; nothing was sent", note.reference);
-        return Err(Failure::check("reference_used", why)
-            .hint("`wmall chain reference` shows that payment; choose another reference"));
+        return Err(Failure::of_result(REFERENCE_USED, why));
     }
     let body = plain.filter(|_| note == Note::default()).unwrap_or_else(|| act.body());
     transaction::execute(context, chain, body, args).await.map_err(|failure| match failure.code() {
@@ -106,7 +103,7 @@ pub(crate) async fn look_up(
     chain: &ChainClient,
     sender: AccountId,
     reference: &str,
-) -> Result<(), Failure> {
+) -> Outcome {
     let unused = || {
         Failure::check(
             "not_found",
@@ -122,5 +119,5 @@ pub(crate) async fn look_up(
         None => of_till().await?.map(|first| (first.transaction, first.height)).ok_or_else(unused)?,
     };
     let (proof, transaction) = chain.receipt_in_block(id.into(), height).await?;
-    receipt::print(context, chain, (&proof, transaction.as_ref().map(|found| &found.unsigned)), false).await
+    receipt::print(context, chain, &proof, transaction.as_ref().map(|found| &found.unsigned), false).await
 }

@@ -6,15 +6,14 @@ use serde_json::Value;
 use wmall_chain_api::{DecodedEvent, Hex, TransactionState};
 use wmall_chain_runtime::gov::proposed_in;
 use wmall_chain_runtime::records::Record;
-use wmall_chain_runtime::{accounts, decode_act, describe, error_code, explain, first_use, mall, points};
+use wmall_chain_runtime::{decode_act, description, explain, first_use, mall, points, result_code};
 use wmall_client::ChainClient;
 use wmall_ledger::{Event, FinalReceipt, HoldState, LedgerEvent, Unsigned};
 
 use super::account::address;
 use super::amount::Labels;
-use super::amount::assets_in;
 use crate::cmd::context::Context;
-use crate::exit::Failure;
+use crate::exit::{Failure, Outcome};
 use crate::format::Format;
 use crate::output::time;
 
@@ -26,6 +25,8 @@ pub(crate) struct Done {
     id: Hex,
     height: u64,
     code: u16,
+    /// The name of a nonzero result code.
+    name: Option<&'static str>,
     fee: u64,
     /// `fee` as a decimal string.
     fee_text: String,
@@ -50,13 +51,6 @@ pub(crate) struct Done {
     /// Present if an earlier transaction, which is the one shown, had used the reference, and the amount was not paid again.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     repeated: bool,
-}
-
-/// Describes an action, with addresses instead of ids.
-pub(crate) fn summary(unsigned: &Unsigned) -> String {
-    accounts(unsigned)
-        .iter()
-        .fold(describe(&unsigned.body), |text, id| text.replace(&id.to_string(), &id.address()))
 }
 
 /// Describes the result of a transaction that repeats the reference of the transaction `first`.
@@ -93,10 +87,12 @@ fn describe_event(event: &Event, labels: &Labels) -> (&'static str, String) {
 pub(crate) async fn print(
     context: &Context,
     chain: &ChainClient,
-    (proof, unsigned): (&FinalReceipt, Option<&Unsigned>),
+    proof: &FinalReceipt,
+    unsigned: Option<&Unsigned>,
     repeated: bool,
-) -> Result<(), Failure> {
-    let (receipt, body) = (&proof.receipt, unsigned.map(|unsigned| &unsigned.body));
+) -> Outcome {
+    let receipt = &proof.receipt;
+    let body = unsigned.map(|unsigned| &unsigned.body);
     let (module, mut action) = body.and_then(decode_act).unzip();
     if body.and_then(Record::of).is_some() {
         action.as_mut().and_then(Value::as_object_mut).and_then(|record| record.remove("data"));
@@ -109,6 +105,7 @@ pub(crate) async fn print(
         id: receipt.id.into(),
         height: proof.header.sequence.0,
         code: receipt.code,
+        name: (receipt.code != 0).then(|| result_code(receipt.code).name),
         fee: receipt.fee,
         fee_text: receipt.fee.to_string(),
         state: TransactionState::Final,
@@ -129,13 +126,15 @@ pub(crate) async fn print(
     }));
     let of_debts = debts.iter().map(|(asset, _)| *asset);
     let action =
-        unsigned.filter(|_| matches!(context.format, Format::Table)).map(summary).unwrap_or_default();
-    let assets = assets.filter_map(|event| event.asset()).chain(of_debts).chain(assets_in(&action));
-    let labels = Labels::of(chain, Vec::from_iter(assets)).await;
+        body.filter(|_| matches!(context.format, Format::Table)).map(|body| description(body, Some(receipt)));
+    let action = Labels::render(chain, |style| action.as_ref().map(|action| action.render(style)));
+    let assets = assets.filter_map(|event| event.asset()).chain(of_debts);
+    let (action, labels) = tokio::join!(action, Labels::of(chain, Vec::from_iter(assets)));
     context.format.print(&done, |done| {
-        let of_sender = unsigned.into_iter().flat_map(|unsigned| {
-            [("sender", unsigned.sender.address()), ("action", labels.apply(&summary(unsigned)))]
-        });
+        let of_sender = unsigned
+            .map(|unsigned| ("sender", unsigned.sender.address()))
+            .into_iter()
+            .chain(action.clone().map(|action| ("action", action)));
         // The events of the points protocol restate the action and the ledger's events, except for a debt.
         let is_shown = |event: &&Event| {
             event.module == 0 || event.module < FIRST_POINTS_MODULE && done.repeats.is_none()
@@ -156,6 +155,8 @@ pub(crate) async fn print(
         lines.fold(head, |all, (name, text)| format!("{all}\n  {name:<10}{text}"))
     })?;
     let Some(reason) = done.reason else { return Ok(()) };
-    Err(Failure::check(error_code(done.code), format!("the transaction failed: {reason}"))
-        .hint(format!("only its fee of {} was paid; correct it and send a new one", done.fee)))
+    Err(Failure::of_result(
+        done.code,
+        format!("the transaction failed: {reason}; only its fee of {} was paid", done.fee),
+    ))
 }

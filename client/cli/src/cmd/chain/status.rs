@@ -6,7 +6,7 @@ use wmall_chain_api::StatusView;
 use wmall_client::{ChainClient, chain_health, halt_of};
 
 use crate::cmd::context::Context;
-use crate::exit::Failure;
+use crate::exit::{Failure, Outcome};
 use crate::output::table;
 
 /// State of the chain, combined from all validators that respond.
@@ -46,7 +46,7 @@ fn describe_state(status: &StatusView) -> String {
     format!("{}: {}, {} of {}{left}", status.state, step.step, step.done, step.of)
 }
 
-pub(crate) async fn status(context: &Context, chain: &ChainClient) -> Result<(), Failure> {
+pub(crate) async fn status(context: &Context, chain: &ChainClient) -> Outcome {
     let all = chain.statuses().await;
     let answers: Vec<&StatusView> = all.iter().filter_map(|(_, status)| status.as_ref().ok()).collect();
     if answers.is_empty() {

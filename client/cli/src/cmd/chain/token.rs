@@ -7,7 +7,7 @@ use wmall_chain_api::{Token, TokenRole};
 use wmall_ledger::AccountId;
 
 use crate::cmd::context::Context;
-use crate::exit::Failure;
+use crate::exit::{Failure, Outcome};
 use crate::output::line;
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
@@ -39,7 +39,7 @@ pub(crate) struct TokenArgs {
     account: Option<AccountId>,
 }
 
-pub(super) fn create(context: &Context, args: TokenArgs) -> Result<(), Failure> {
+pub(super) fn create(context: &Context, args: TokenArgs) -> Outcome {
     let TokenArgs { file, name, operator, role, account } = args;
     let role = match (role, account) {
         _ if operator => TokenRole::Operator,

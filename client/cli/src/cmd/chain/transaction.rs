@@ -6,19 +6,18 @@ use std::path::{Path, PathBuf};
 use clap::{Args, ValueEnum};
 use schemars::JsonSchema;
 use serde::Serialize;
-use wmall_chain_api::{Hex, KeyFile, SimulationView, Stage, TransactionState};
+use wmall_chain_api::{Hex, KeyFile, Stage, TransactionState};
 use wmall_chain_runtime::payments::Referenced;
 use wmall_chain_runtime::records::Record;
-use wmall_client::{Acknowledged, ChainClient, Provable};
+use wmall_client::{Acknowledged, ChainClient, Plan, PlanError, Provable};
 use wmall_ledger::{AccountId, Body, Transaction, Unsigned};
-use wmall_rbft::PublicKey;
 
-use super::account::{SignArgs, load};
+use super::account::{SignArgs, load, load_for};
 use super::amount::with_amounts;
 use super::{draft, receipt};
 use crate::cmd::context::Context;
 use crate::cmd::files::{read, replace};
-use crate::exit::Failure;
+use crate::exit::{Failure, Outcome};
 use crate::output::time;
 
 /// Options shared by the commands that send a transaction.
@@ -55,8 +54,9 @@ pub(crate) struct ExecuteArgs {
     /// Key file of an account that pays the fee, and lends its permit on a restricted chain.
     #[arg(long, value_name = "FILE")]
     sponsor: Option<PathBuf>,
-    /// Sign for an account that has several keys: its address, or `foundation`. Needs --draft.
-    #[arg(long, value_name = "ACCOUNT", value_parser = draft::parse_shared, requires = "draft")]
+    /// Act for an account that has this key as a replacement, or among several keys: its address, or `foundation`.
+    /// If more keys must sign, add --draft.
+    #[arg(long, value_name = "ACCOUNT", value_parser = draft::parse_shared)]
     as_account: Option<AccountId>,
     /// Write the signed transaction to this file instead of sending it, for `chain draft sign` and `chain submit`.
     #[arg(long, value_name = "FILE", conflicts_with = "sponsor")]
@@ -69,8 +69,17 @@ pub(crate) struct ExecuteArgs {
 }
 
 impl ExecuteArgs {
+    /// Loads the key, as a signer of the sending account.
+    pub(crate) fn key(&self) -> Outcome<KeyFile> {
+        load_for(&self.sign.key, self.as_account)
+    }
+
+    fn sponsor(&self) -> Outcome<Option<KeyFile>> {
+        self.sponsor.as_deref().map(load).transpose()
+    }
+
     /// Returns the accounts that the transaction shows as its sender and its fee payer.
-    pub(crate) fn payers(&self) -> Result<Vec<AccountId>, Failure> {
+    pub(crate) fn payers(&self) -> Outcome<Vec<AccountId>> {
         let keys = [&self.sign.key].into_iter().chain(&self.sponsor).map(|file| Ok(load(file)?.account()));
         keys.chain(self.as_account.into_iter().chain(self.fee_payer).map(Ok)).collect()
     }
@@ -83,19 +92,6 @@ impl ExecuteArgs {
     /// Returns the account that a draft is signed for, if it is not the key's own.
     pub(crate) fn shared_account(&self) -> Option<AccountId> {
         self.as_account
-    }
-
-    /// Returns the key and the sponsor's key, and a transaction with this body.
-    fn prepare(
-        &self,
-        chain: &ChainClient,
-        body: Body,
-    ) -> Result<(KeyFile, Option<KeyFile>, Unsigned), Failure> {
-        let (key, sponsor) = (load(&self.sign.key)?, self.sponsor.as_deref().map(load).transpose()?);
-        let sponsor = sponsor.filter(|sponsor| sponsor.public() != key.public());
-        let unsigned = Unsigned::new(&chain.genesis().id(), key.account(), 0, 0, body);
-        let fee_payer = sponsor.as_ref().map(KeyFile::account);
-        Ok((key, sponsor, Unsigned { fee_payer, ..unsigned }))
     }
 }
 
@@ -118,40 +114,25 @@ fn stage(args: &SendArgs) -> Stage {
     if args.until == Until::Ordered { Stage::Ordered } else { Stage::Final }
 }
 
-/// Fails if the simulation predicts that the transaction would fail. Succeeds if no simulation is possible,
-/// because sending the transaction then reports the cause.
-async fn simulate(chain: &ChainClient, unsigned: &Unsigned, signers: &[PublicKey]) -> Result<(), Failure> {
-    let Ok(SimulationView { code, reason: Some(reason), .. }) = chain.simulate(unsigned, signers).await
-    else {
-        return Ok(());
-    };
-    let (code, reason) = (wmall_chain_runtime::error_code(code), with_amounts(chain, reason).await);
-    let hint = match code {
-        "reference_used" => "`wmall chain reference` shows its first use; choose another reference",
-        "daily_limit" => "`wmall member staff ls` shows the limit and today's use",
-        "out_of_stock" | "terms_changed" => "`wmall mall product` shows the current stock and prices",
-        "wrong_state" => "`wmall order show` shows the order's state and deadline",
-        "slippage" => "`wmall exchange quote` shows the current result",
-        "stale_rate" | "empty_deposit" | "deposit_overdue" => {
-            "`wmall points show` shows the merchant's rate and deposit"
-        }
-        _ => "correct the transaction, or use --skip-simulation if it depends on one that is still pending",
-    };
-    Err(Failure::check(code, format!("{reason}; nothing was sent or charged")).hint(hint))
-}
-
 async fn is_known(chain: &ChainClient, id: Hex) -> bool {
     use TransactionState::{Final, Ordered, Pending};
     chain.transaction_status(id).await.is_ok_and(|status| matches!(status.state, Pending | Ordered | Final))
 }
 
-/// Simulates a new transaction, unless it is a draft or the user has turned that off.
-pub(crate) async fn check(chain: &ChainClient, body: Body, args: &ExecuteArgs) -> Result<(), Failure> {
+/// Checks an action before it is sent. Returns `None` for a draft, and if the simulation is skipped or gets no result.
+pub(crate) async fn check(
+    chain: &ChainClient,
+    action: impl Into<Provable>,
+    args: &ExecuteArgs,
+) -> Outcome<Option<Plan>> {
     if args.is_draft() || args.send.skip_simulation {
-        return Ok(());
+        return Ok(None);
     }
-    let (key, sponsor, unsigned) = args.prepare(chain, body)?;
-    simulate(chain, &unsigned, &Vec::from_iter([&key].into_iter().chain(&sponsor).map(KeyFile::public))).await
+    match chain.planner(&args.key()?).sponsor(args.sponsor()?.as_ref()).plan(action).await {
+        Err(rejected @ PlanError::Rejected(_)) => Err(with_amounts(chain, rejected).await),
+        // Sending retries, and reports why no validator accepts the transaction.
+        planned => Ok(planned.ok()),
+    }
 }
 
 /// Signs and sends a new transaction.
@@ -160,7 +141,7 @@ pub(crate) async fn execute(
     chain: &ChainClient,
     body: Body,
     args: &ExecuteArgs,
-) -> Result<(), Failure> {
+) -> Outcome {
     execute_proven(context, chain, body.into(), args).await
 }
 
@@ -170,31 +151,21 @@ pub(crate) async fn execute_proven(
     chain: &ChainClient,
     action: Provable,
     args: &ExecuteArgs,
-) -> Result<(), Failure> {
-    let (key, sponsor, unsigned) = args.prepare(chain, action.body.clone())?;
+) -> Outcome {
+    let key = args.key()?;
     if let Some(file) = &args.draft {
-        return draft::create(context, chain, (&key, args.as_account, args.fee_payer), action, file).await;
+        draft::check_replaceable::<Transaction>(file)?;
+        let draft = chain.draft_proven(key.account(), args.fee_payer, &action).await?;
+        return draft::sign(context, chain, draft, &key, file).await;
     }
-    check(chain, action.body.clone(), args).await?;
-    let executed = chain.execute_proven(&key, sponsor.as_ref(), &action, stage(&args.send)).await?;
-    acknowledged(context, chain, (executed.id, &unsigned), &executed.acknowledged, &args.send).await
-}
-
-/// Simulates an action of the key's own account.
-pub(crate) async fn rehearse(chain: &ChainClient, key: &KeyFile, body: Body) -> Result<(), Failure> {
-    simulate(chain, &Unsigned::new(&chain.genesis().id(), key.account(), 0, 0, body), &[key.public()]).await
-}
-
-/// Executes one step of a command, and fails unless it has succeeded finally. Prints nothing.
-pub(crate) async fn step(chain: &ChainClient, key: &KeyFile, body: Body) -> Result<(), Failure> {
-    rehearse(chain, key, body.clone()).await?;
-    match chain.execute(key, body, Stage::Final).await?.acknowledged {
-        Acknowledged::Final(proof) if proof.receipt.code != 0 => {
-            let code = proof.receipt.code;
-            Err(Failure::check(wmall_chain_runtime::error_code(code), wmall_chain_runtime::explain(code)))
-        }
-        _ => Ok(()),
-    }
+    let sponsor = args.sponsor()?;
+    let planner = chain.planner(&key).sponsor(sponsor.as_ref());
+    let executed = match check(chain, action.clone(), args).await? {
+        Some(plan) => planner.send(plan, stage(&args.send)).await?,
+        None => chain.execute_proven(&key, sponsor.as_ref(), &action, stage(&args.send)).await?,
+    };
+    let unsigned = planner.unsigned(action.body);
+    acknowledged(context, chain, executed.id, &unsigned, &executed.acknowledged, &args.send).await
 }
 
 /// Sends a transaction that is already signed.
@@ -203,37 +174,28 @@ pub(crate) async fn submit(
     chain: &ChainClient,
     transaction: &Transaction,
     args: &SendArgs,
-) -> Result<(), Failure> {
-    let (id, expiry) = (transaction.unsigned.id().into(), transaction.unsigned.valid_until_ms);
-    if !args.skip_simulation {
-        let signers: Vec<_> = transaction.signatures.iter().map(|signed| signed.key).collect();
-        let simulated = simulate(chain, &transaction.unsigned, &signers).await;
-        // A transaction that is sent again may fail the simulation because it has already executed.
-        if simulated.is_err() && !is_known(chain, id).await {
-            return simulated;
-        }
+) -> Outcome {
+    let id = transaction.unsigned.id().into();
+    let signers = Vec::from_iter(transaction.signatures.iter().map(|signed| signed.key));
+    // A transaction that is sent again may fail the simulation because it has already executed.
+    if !args.skip_simulation
+        && let Err(rejected @ PlanError::Rejected(_)) = chain.check(&transaction.unsigned, &signers).await
+        && !is_known(chain, id).await
+    {
+        return Err(with_amounts(chain, rejected).await);
     }
-    let sent = chain.send_until(transaction, stage(args)).await.map_err(|error| {
-        let is_open = error.is_in_doubt();
-        let is_stale =
-            transaction.unsigned.sender == wmall_ledger::council() && error.to_string().contains("nonce");
-        let failure = Failure::from(error).in_doubt(is_open.then_some((id, expiry)));
-        if is_stale && !is_open {
-            failure.hint("another decision has used this draft's nonce; create and sign a new draft")
-        } else {
-            failure
-        }
-    })?;
-    acknowledged(context, chain, (id, &transaction.unsigned), &sent, args).await
+    let sent = chain.send_draft(transaction, stage(args)).await?;
+    acknowledged(context, chain, id, &transaction.unsigned, &sent, args).await
 }
 
 async fn acknowledged(
     context: &Context,
     chain: &ChainClient,
-    (id, unsigned): (Hex, &Unsigned),
+    id: Hex,
+    unsigned: &Unsigned,
     acknowledged: &Acknowledged,
     args: &SendArgs,
-) -> Result<(), Failure> {
+) -> Outcome {
     match acknowledged {
         Acknowledged::Ordered(height) => print_ordered(context, id, *height),
         // The output has the requested form, even if the transaction has become final meanwhile.
@@ -242,37 +204,28 @@ async fn acknowledged(
         }
         Acknowledged::Final(proof) => match Referenced::repeated_by(&proof.receipt) {
             Some(first) => repeated(context, chain, &first).await,
-            None => receipt::print(context, chain, (proof, Some(unsigned)), false).await,
+            None => receipt::print(context, chain, proof, Some(unsigned), false).await,
         },
     }
 }
 
-fn print_ordered(context: &Context, id: Hex, height: u64) -> Result<(), Failure> {
+fn print_ordered(context: &Context, id: Hex, height: u64) -> Outcome {
     let ordered = Ordered { id, height, stage: Stage::Ordered, state: TransactionState::Ordered };
     context.format.print(&ordered, |o| format!("{} is ordered in block {}", o.id, o.height))
 }
 
 /// Prints the result of the transaction that first used a reference.
-pub(crate) async fn repeated(
-    context: &Context,
-    chain: &ChainClient,
-    first: &Referenced,
-) -> Result<(), Failure> {
+pub(crate) async fn repeated(context: &Context, chain: &ChainClient, first: &Referenced) -> Outcome {
     context.confirm(
         "note: the reference was used before; this is the first result, and the amount was not paid again",
     );
     let (proof, transaction) = chain.receipt_in_block(first.transaction.into(), first.height).await?;
-    receipt::print(context, chain, (&proof, transaction.as_ref().map(|found| &found.unsigned)), true).await
+    receipt::print(context, chain, &proof, transaction.as_ref().map(|found| &found.unsigned), true).await
 }
 
 /// Runs `chain tx`. Fails if the transaction failed, was dropped, has expired or is unknown. With `save`, also
 /// writes a record's data to that file.
-pub(crate) async fn show(
-    context: &Context,
-    chain: &ChainClient,
-    id: Hex,
-    save: Option<&Path>,
-) -> Result<(), Failure> {
+pub(crate) async fn show(context: &Context, chain: &ChainClient, id: Hex, save: Option<&Path>) -> Outcome {
     let status = chain.transaction_status(id).await?;
     let unsigned = status.transaction.as_ref().map(|transaction| &transaction.unsigned);
     if let Some(file) = save {
@@ -297,12 +250,14 @@ pub(crate) async fn show(
         context.confirm(format!("saved {}", file.display()));
     }
     match (&status.receipt, status.height) {
-        (Some(proof), _) => return receipt::print(context, chain, (proof, unsigned), false).await,
+        (Some(proof), _) => return receipt::print(context, chain, proof, unsigned, false).await,
         (None, Some(height)) => return print_ordered(context, id, height),
         (None, None) => {}
     }
     let unreachable = status.unreachable.iter().map(ToString::to_string).collect();
-    let (state, reason, valid_until_ms) = (status.state, status.reason, status.valid_until_ms);
+    let state = status.state;
+    let reason = status.reason;
+    let valid_until_ms = status.valid_until_ms;
     let shown = Unexecuted { id, state, reason, valid_until_ms, unreachable };
     context.format.print(&shown, describe)?;
     let (code, why) = match state {

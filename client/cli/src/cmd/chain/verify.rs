@@ -12,7 +12,7 @@ use wmall_client::{Proven, verify_proof_file};
 
 use super::export::{self, Trust, VerifiedBlock};
 use crate::cmd::context::Context;
-use crate::exit::Failure;
+use crate::exit::{Failure, Outcome};
 use crate::output::time;
 
 const MAX_PROOF_FILE: u64 = 32 << 20;
@@ -89,8 +89,9 @@ fn describe(Proven { claim, height, time_ms, value, .. }: &Proven) -> String {
     text
 }
 
-fn check_file(context: &Context, file: &Path, genesis: Option<&Path>) -> Result<(), Failure> {
-    let (genesis, mut bytes) = (export::load_genesis(context, genesis)?, Vec::new());
+fn check_file(context: &Context, file: &Path, genesis: Option<&Path>) -> Outcome {
+    let genesis = export::load_genesis(context, genesis)?;
+    let mut bytes = Vec::new();
     let read = std::fs::File::open(file).and_then(|file| file.take(MAX_PROOF_FILE).read_to_end(&mut bytes));
     read.map_err(|e| Failure::local(format!("cannot read {}", file.display()), &e))?;
     let claims = verify_proof_file(&bytes, &genesis).map_err(|why| {
@@ -103,16 +104,12 @@ fn check_file(context: &Context, file: &Path, genesis: Option<&Path>) -> Result<
     context.format.print(&Verified::File { claims }, |_| text.clone())
 }
 
-pub(super) fn run(context: &Context, args: VerifyArgs) -> Result<(), Failure> {
+pub(super) fn run(context: &Context, args: VerifyArgs) -> Outcome {
     let VerifyArgs { height, from, proof, tx, genesis, trust, save } = args;
     match height.zip(from) {
-        Some((height, from)) => export::verify(
-            context,
-            (height, &from),
-            tx,
-            &Trust { genesis, checkpoint: trust },
-            save.as_deref(),
-        ),
+        Some((height, from)) => {
+            export::verify(context, height, &from, tx, &Trust { genesis, checkpoint: trust }, save.as_deref())
+        }
         None => check_file(context, &proof.unwrap_or_default(), genesis.as_deref()),
     }
 }

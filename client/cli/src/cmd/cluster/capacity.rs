@@ -129,10 +129,11 @@ fn describe(report: &CapacityReport) -> String {
     };
     let fullest = report.fullest_disk.as_ref().map_or_else(String::new, |disk| format!(" ({disk})"));
     format!(
-        "completeness ratio  {}  {meaning}\n\u{20} overall        {}: {} needed, {} usable given the \
+        "completeness ratio  {} ({})  {meaning}\n\u{20} overall        {}: {} needed, {} usable given the \
          zones, {} raw\n\u{20} disks hold     {}\n\u{20} fullest disk   {}{fullest}\n\u{20} not compacted  \
          {}{}{}",
         ratio(report.ratio_ppm),
+        report.fullness(),
         ratio(report.overall_ppm),
         bytes(report.needed_bytes),
         bytes(report.total_bytes),

@@ -147,7 +147,7 @@ fn ratio_gauge(capacity: &CapacityReport) -> Gauge<'static> {
     };
     let gauge =
         Gauge::default().block(Block::bordered().title("completeness ratio (how full), warning at 0.70"));
-    gauge.gauge_style(level).ratio(fill.clamp(0.0, 1.0)).label(format!("{fill:.2}"))
+    gauge.gauge_style(level).ratio(fill.clamp(0.0, 1.0)).label(format!("{fill:.2} ({})", capacity.fullness()))
 }
 
 fn findings_list(findings: &[Finding]) -> Paragraph<'static> {

@@ -15,9 +15,9 @@ use super::identity::{self, RoleName, TokenCommand};
 use super::process;
 use crate::cmd::consent::{self, Consent};
 use crate::cmd::context::Context;
+use crate::cmd::equity::storage::{self, RewardCommand};
 use crate::cmd::parse::{parse_duration, parse_setting};
 use crate::cmd::render::{disks, fetch_status, grades, nodes, now_and_without};
-use crate::cmd::wmall::storage::{self, RewardCommand};
 use crate::exit::Failure;
 use crate::output::table;
 

@@ -6,9 +6,9 @@ use wmall_client::ChainClient;
 
 use crate::cmd::chain::transaction::execute;
 use crate::cmd::context::Context;
-use crate::cmd::points::merchant::{Acting, MerchantOf};
-use crate::cmd::wmall::units::{parse_wmall, wmall};
-use crate::exit::Failure;
+use crate::cmd::equity::units::{parse_wmall, wmall};
+use crate::cmd::loyalty::merchant::{Acting, MerchantOf};
+use crate::exit::Outcome;
 use crate::output::{printable, table, time};
 
 #[derive(Debug, Args)]
@@ -59,14 +59,14 @@ fn rows(auction: &Auction) -> impl Iterator<Item = Vec<String>> {
             _ if place < auction.places.into() => "leading".into(),
             _ => "outbid".into(),
         };
-        let (target, period) =
-            (printable(&auction.target.to_string()), [auction.from_ms, auction.until_ms].map(time));
+        let target = printable(&auction.target.to_string());
+        let period = [auction.from_ms, auction.until_ms].map(time);
         [&[target][..], &period, &[bid.merchant.address(), bid.product.to_string(), wmall(bid.units), state]]
             .concat()
     })
 }
 
-pub(crate) async fn run(context: &Context, chain: &ChainClient, command: AdsCommand) -> Result<(), Failure> {
+pub(crate) async fn run(context: &Context, chain: &ChainClient, command: AdsCommand) -> Outcome {
     let query = match command {
         AdsCommand::Bid { product, target, amount, acting } => {
             let act = Act::Bid {
@@ -80,7 +80,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: AdsComm
         AdsCommand::Show(target) => Query::Auctions(target.into()),
         AdsCommand::Ls { merchant } => Query::Bids(merchant.account(chain).await?),
     };
-    let (all, columns): (Vec<Auction>, _) =
-        (chain.mall(query).await?, ["target", "from", "until", "merchant", "product", "bid", "state"]);
+    let all: Vec<Auction> = chain.mall(query).await?;
+    let columns = ["target", "from", "until", "merchant", "product", "bid", "state"];
     context.format.print(&all, |all| table(&columns, all.iter().flat_map(rows)))
 }

@@ -4,15 +4,15 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use wmall_chain_runtime::mall::{Act, Conversion, Purchase, Units};
-use wmall_client::{ChainClient, SealedAddress};
+use wmall_chain_runtime::mall::{Act, Units};
+use wmall_client::{ChainClient, Checkout, PayWith};
 
-use crate::cmd::chain::account::{Recipient, load};
+use crate::cmd::chain::account::Recipient;
 use crate::cmd::chain::amount::parse_amount;
 use crate::cmd::chain::transaction::{ExecuteArgs, check, execute};
 use crate::cmd::context::Context;
-use crate::cmd::points::merchant::{MerchantOf, parse_point};
-use crate::exit::Failure;
+use crate::cmd::loyalty::merchant::{MerchantOf, parse_point};
+use crate::exit::{Failure, Outcome};
 
 /// More than this is certainly not an address.
 const MAX_ADDRESS_FILE: u64 = 8 << 10;
@@ -52,7 +52,7 @@ pub(super) fn parse_units(text: &str) -> Result<Units, String> {
     })
 }
 
-fn read_address(file: &Path) -> Result<String, Failure> {
+fn read_address(file: &Path) -> Outcome<String> {
     let mut text = String::new();
     let read = match file == Path::new("-") {
         true => std::io::stdin().take(MAX_ADDRESS_FILE).read_to_string(&mut text).map(|_| text),
@@ -62,50 +62,39 @@ fn read_address(file: &Path) -> Result<String, Failure> {
     read.map_err(|error| Failure::local(format!("cannot read {}", file.display()), &error).hint(hint))
 }
 
-async fn conversion(chain: &ChainClient, text: &str) -> Result<Conversion, Failure> {
+async fn conversion(chain: &ChainClient, text: &str) -> Outcome<PayWith> {
     let (symbol, points) = text
         .split_once('=')
         .ok_or_else(|| Failure::usage("write --convert SYMBOL=POINTS, such as TEA=500"))?;
     let program = symbol.parse::<MerchantOf>().map_err(Failure::usage)?.program(chain).await?;
-    let (merchant, units) = (program.merchant, parse_amount(points, program.decimals)?);
-    Ok(Conversion { merchant, units, limit: chain.quote(Some(merchant), None, units).await? })
+    Ok(PayWith { merchant: program.merchant, units: Some(parse_amount(points, program.decimals)?) })
 }
 
-pub(super) async fn place(context: &Context, chain: &ChainClient, args: PlaceArgs) -> Result<(), Failure> {
-    let (buyer, shop) =
-        (load(&args.execute.sign.key)?.account(), chain.shop(&args.shop.account(chain).await?).await?);
-    let (buyer, reference) = (args.execute.shared_account().unwrap_or(buyer), args.reference);
-    if !reference.is_empty() && chain.reference(&buyer, &reference).await?.is_some() {
-        // The goods may be off sale by now. The ledger compares only them, and reports the first result.
-        let (merchant, lines, convert) = (shop.merchant, args.lines, Vec::new());
-        let retry = Purchase {
-            merchant,
-            lines,
-            max_total: 0,
-            min_return_days: 0,
-            convert,
-            address: None,
-            referrer: None,
-            reference,
-        };
-        return execute(context, chain, Act::Place(retry.into()).body(), &args.execute).await;
-    }
-    let mut purchase = Purchase { reference, ..chain.draft_purchase(shop.merchant, args.lines).await? };
-    purchase.max_total = args.max_total.unwrap_or(purchase.max_total);
+pub(super) async fn place(context: &Context, chain: &ChainClient, args: PlaceArgs) -> Outcome {
+    let buyer = args.execute.key()?.account();
+    let shop = chain.shop(&args.shop.account(chain).await?).await?;
+    let mut choices = Checkout::default();
+    choices.lines = args.lines;
+    choices.max_total = args.max_total;
+    choices.reference = args.reference;
     for text in &args.convert {
-        purchase.convert.push(conversion(chain, text).await?);
+        choices.pay_with.push(conversion(chain, text).await?);
     }
     if let Some(referrer) = args.referrer {
-        purchase.referrer = Some(referrer.checked(chain).await?);
+        choices.referrer = Some(referrer.checked(chain).await?);
     }
-    if let Some(file) = &args.address {
-        let sealed = SealedAddress::new(&shop, buyer, &read_address(file)?)?;
-        purchase.address = Some(sealed.delivery().digest);
+    let mut order = chain.checkout(buyer, shop, choices).await?;
+    let sealed = match &args.address {
+        Some(file) if !order.is_repeat => order.deliver_to(&read_address(file)?)?,
+        _ => None,
+    };
+    let body = Act::Place(order.purchase.into()).body();
+    if let Some(sealed) = sealed {
         // An order that would fail must not leave an address behind.
-        check(chain, Act::Place(purchase.clone().into()).body(), &args.execute).await?;
+        check(chain, body.clone(), &args.execute).await?;
         context.connect().await?.put_address(&sealed).await?;
-    } else if !shop.terms.address_bucket.is_empty() {
+    } else if !order.is_repeat && !order.shop.terms.address_bucket.is_empty() {
         context.confirm("warning: the shop delivers, but this order has no --address");
     }
-    execute(context, chain, Act::Place(purchase.into()).body(), &args.execute).await
+    execute(context, chain, body, &args.execute).await
 }

@@ -13,9 +13,9 @@ use wmall_till::{Catalogue, CatalogueColumns, CatalogueTotals, Updated};
 
 use crate::cmd::chain::account::load;
 use crate::cmd::context::Context;
-use crate::cmd::points::merchant::{MerchantOf, fields, merchant_of, point};
-use crate::cmd::points::till::{Mark, failure, open};
-use crate::exit::Failure;
+use crate::cmd::loyalty::merchant::{MerchantOf, fields, merchant_of, point};
+use crate::cmd::loyalty::till::{Mark, failure, open};
+use crate::exit::{Failure, Outcome};
 use crate::output::{printable, table};
 
 /// Maximum number of requests of one search.
@@ -91,17 +91,20 @@ impl Imported {
     }
 }
 
-pub(super) async fn import(context: &Context, args: ImportArgs) -> Result<(), Failure> {
-    let (failed, directory) = (|error| failure(&args.file, error), args.file.parent().map(Path::to_path_buf));
+pub(super) async fn import(context: &Context, args: ImportArgs) -> Outcome {
+    let failed = |error| failure(&args.file, error);
+    let directory = args.file.parent().map(Path::to_path_buf);
     let read = Catalogue::read(
         open(&args.file)?,
         &args.columns.unwrap_or_default(),
         args.decimal.map(Into::into),
         directory,
     );
-    let (catalogue, mut products) = (read.map_err(failed)?, None);
+    let catalogue = read.map_err(failed)?;
+    let mut products = None;
     if let Some(key) = args.key.filter(|_| !args.dry_run) {
-        let (key, chain) = (load(&key)?, context.chain()?);
+        let key = load(&key)?;
+        let chain = context.chain()?;
         let merchant = merchant_of(&chain, args.merchant.as_ref(), Some(&key)).await?;
         if chain.table_entry(&SHOPS, &merchant).await?.is_none() {
             let hint = "the merchant runs `wmall mall open`, and its staff add --merchant";
@@ -126,16 +129,13 @@ fn limit(variant: &OfferedVariant) -> String {
     variant.limit.map(|limit| limit.to_string()).unwrap_or_default()
 }
 
-pub(super) async fn list(
-    context: &Context,
-    chain: &ChainClient,
-    merchant: &MerchantOf,
-) -> Result<(), Failure> {
+pub(super) async fn list(context: &Context, chain: &ChainClient, merchant: &MerchantOf) -> Outcome {
     let all = chain.catalogue(merchant.account(chain).await?).await?;
     context.format.print(&all, |all| {
         let rows = all.iter().flat_map(|Offer { product, variants, .. }| {
             variants.iter().map(|variant| {
-                let (details, stock) = (&product.details, variant.stock.unwrap_or_default());
+                let details = &product.details;
+                let stock = variant.stock.unwrap_or_default();
                 let texts =
                     [&variant.sku, &details.code, &details.name, &variant.name].map(|text| printable(text));
                 let counts = [stock.available, stock.reserved, stock.sold].map(|units| units.to_string());
@@ -150,7 +150,7 @@ pub(super) async fn list(
     })
 }
 
-pub(super) async fn search(context: &Context, chain: &ChainClient, args: SearchArgs) -> Result<(), Failure> {
+pub(super) async fn search(context: &Context, chain: &ChainClient, args: SearchArgs) -> Outcome {
     let merchant = match &args.shop {
         Some(shop) => Some(shop.account(chain).await?),
         None => None,
@@ -187,7 +187,7 @@ pub(super) async fn search(context: &Context, chain: &ChainClient, args: SearchA
         .print(&all, |all| table(&["id", "name", "category", "from", "rating", "place"], all.iter().map(row)))
 }
 
-pub(super) async fn product(context: &Context, chain: &ChainClient, id: u32) -> Result<(), Failure> {
+pub(super) async fn product(context: &Context, chain: &ChainClient, id: u32) -> Outcome {
     let offer: Option<Offer> = chain.mall(Query::Product { id, at_ms: now_ms() }).await?;
     let offer = offer.ok_or_else(|| {
         Failure::check("not_found", format!("there is no product {id}"))
@@ -195,7 +195,8 @@ pub(super) async fn product(context: &Context, chain: &ChainClient, id: u32) -> 
     })?;
     let shop = chain.member(&offer.product.merchant).await?;
     context.format.print(&offer, |Offer { product, variants, is_for_sale, .. }| {
-        let (details, cid) = (&product.details, |hash: &FileHash| FileId(hash.0).to_string());
+        let details = &product.details;
+        let cid = |hash: &FileHash| FileId(hash.0).to_string();
         let mut all = vec![
             ("name", format!("{}{}", details.name, if *is_for_sale { "" } else { " (not for sale)" })),
             ("shop", format!("{}, {}", shop.name, shop.account.address())),

@@ -13,8 +13,8 @@ use super::buy::{PlaceArgs, parse_units, place};
 use crate::cmd::chain::account::{AccountOf, id_of, load, parse_account};
 use crate::cmd::chain::transaction::{ExecuteArgs, execute};
 use crate::cmd::context::Context;
-use crate::cmd::points::merchant::{MerchantOf, fields, name_of, parse_point, point};
-use crate::exit::Failure;
+use crate::cmd::loyalty::merchant::{MerchantOf, fields, name_of, parse_point, point};
+use crate::exit::{Failure, Outcome};
 use crate::output::{Listing, printable, table, time};
 
 #[derive(Debug, Args)]
@@ -204,7 +204,7 @@ async fn list(
     whose: Whose,
     only_open: bool,
     mut limit: usize,
-) -> Result<(), Failure> {
+) -> Outcome {
     let mut query = match (whose.buyer, whose.shop) {
         (Some(buyer), _) => Query::Purchases { buyer: id_of(buyer)?, before: None },
         (_, Some(shop)) => Query::Orders { merchant: shop.account(chain).await?, only_open, before: None },
@@ -233,12 +233,7 @@ async fn list(
     listing.end()
 }
 
-async fn address(
-    context: &Context,
-    chain: &ChainClient,
-    id: u64,
-    secret: &AddressSecret,
-) -> Result<(), Failure> {
+async fn address(context: &Context, chain: &ChainClient, id: u64, secret: &AddressSecret) -> Outcome {
     let order = chain.mall_order(id).await?.order;
     let address = context.connect().await?.address(&order, secret).await?.ok_or_else(|| {
         let why = if order.delivery.is_some() {
@@ -254,7 +249,7 @@ async fn address(
         .print(&Address { address }, |found| Vec::from_iter(found.address.lines().map(printable)).join("\n"))
 }
 
-async fn forget(context: &Context, chain: &ChainClient, id: u64) -> Result<(), Failure> {
+async fn forget(context: &Context, chain: &ChainClient, id: u64) -> Outcome {
     let order = chain.mall_order(id).await?.order;
     if order.awaits_shipping() {
         return Err(Failure::refused(format!(
@@ -273,11 +268,7 @@ async fn forget(context: &Context, chain: &ChainClient, id: u64) -> Result<(), F
     Ok(())
 }
 
-pub(crate) async fn run(
-    context: &Context,
-    chain: &ChainClient,
-    command: OrderCommand,
-) -> Result<(), Failure> {
+pub(crate) async fn run(context: &Context, chain: &ChainClient, command: OrderCommand) -> Outcome {
     let (args, step) = match command {
         OrderCommand::Place(args) => return place(context, chain, args).await,
         OrderCommand::Show { order } => {

@@ -12,8 +12,8 @@ use wmall_till::{Day, Grouping, SalesReport, SalesRow};
 use crate::cmd::chain::transaction::execute;
 use crate::cmd::context::Context;
 use crate::cmd::files::replace;
-use crate::cmd::points::merchant::{Acting, MerchantOf, fields, point};
-use crate::exit::Failure;
+use crate::cmd::loyalty::merchant::{Acting, MerchantOf, fields, point};
+use crate::exit::{Failure, Outcome};
 use crate::output::{printable, table, time};
 
 #[derive(Debug, Args)]
@@ -57,7 +57,7 @@ pub(crate) enum ReportCommand {
     },
 }
 
-pub(super) async fn sales(context: &Context, chain: &ChainClient, args: SalesArgs) -> Result<(), Failure> {
+pub(super) async fn sales(context: &Context, chain: &ChainClient, args: SalesArgs) -> Outcome {
     let days = Day::range(args.from, args.to, now_ms());
     if days.is_empty() {
         return Err(Failure::usage("the first day is after the last one").hint("correct --from or --to"));
@@ -101,7 +101,7 @@ pub(super) async fn sales(context: &Context, chain: &ChainClient, args: SalesArg
     )
 }
 
-async fn offered(chain: &ChainClient, merchant: AccountId, id: Option<u64>) -> Result<Report, Failure> {
+async fn offered(chain: &ChainClient, merchant: AccountId, id: Option<u64>) -> Outcome<Report> {
     let all: Vec<Report> =
         chain.mall(Query::Reports { merchant, at_ms: id.unwrap_or(u64::MAX).min(now_ms()) }).await?;
     all.into_iter().find(|report| id.is_none_or(|id| id == report.until_ms)).ok_or_else(|| {
@@ -111,11 +111,7 @@ async fn offered(chain: &ChainClient, merchant: AccountId, id: Option<u64>) -> R
     })
 }
 
-pub(super) async fn run(
-    context: &Context,
-    chain: &ChainClient,
-    command: ReportCommand,
-) -> Result<(), Failure> {
+pub(super) async fn run(context: &Context, chain: &ChainClient, command: ReportCommand) -> Outcome {
     match command {
         ReportCommand::Ls { merchant } => {
             let query = Query::Reports { merchant: merchant.account(chain).await?, at_ms: now_ms() };

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use wmall_chain_api::AddressSecret;
-use wmall_chain_runtime::mall::{Act, SHOPS, Shop, StockChange, Terms};
+use wmall_chain_runtime::mall::{Act, SHOPS, STAKE, Shop, StockChange, Terms};
 use wmall_client::ChainClient;
 use wmall_proto::{BucketName, ErrorCode};
 
@@ -14,9 +14,9 @@ use crate::cmd::chain::account::{SignArgs, load};
 use crate::cmd::chain::amount::{Labels, parse_amount};
 use crate::cmd::chain::transaction::{ExecuteArgs, execute};
 use crate::cmd::context::Context;
-use crate::cmd::points::merchant::{Acting, MerchantOf, fields, parse_percent, point};
-use crate::cmd::wmall::units::trimmed;
-use crate::exit::Failure;
+use crate::cmd::equity::units::trimmed;
+use crate::cmd::loyalty::merchant::{Acting, MerchantOf, fields, parse_percent, point};
+use crate::exit::{Failure, Outcome};
 
 #[derive(Debug, Args)]
 pub(crate) struct OpenArgs {
@@ -117,7 +117,7 @@ pub(crate) enum MallCommand {
 }
 
 /// Rejects a bucket that does not exist. A merchant without access to the store cannot check, and may go on.
-async fn check_bucket(context: &Context, name: &BucketName) -> Result<(), Failure> {
+async fn check_bucket(context: &Context, name: &BucketName) -> Outcome {
     let Ok(store) = context.connect().await else { return Ok(()) };
     match store.bucket(name.clone()).await {
         Err(missing) if missing.code() == ErrorCode::NotFound => {
@@ -132,12 +132,12 @@ async fn check_bucket(context: &Context, name: &BucketName) -> Result<(), Failur
     Ok(())
 }
 
-async fn open(context: &Context, chain: &ChainClient, args: OpenArgs) -> Result<(), Failure> {
-    let key = load(&args.execute.sign.key)?;
+async fn open(context: &Context, chain: &ChainClient, args: OpenArgs) -> Outcome {
+    let key = args.execute.key()?;
     if let Some(bucket) = &args.address_bucket {
         check_bucket(context, bucket).await?;
     }
-    let merchant = args.execute.shared_account().unwrap_or(key.account());
+    let merchant = key.account();
     let known = chain.table_entry(&SHOPS, &merchant).await?.map(|shop| shop.terms);
     let kept_key = known.as_ref().filter(|_| !args.new_address_key).map(|old| old.address_key);
     let (address_bucket, referral_bps, earn) =
@@ -154,7 +154,7 @@ async fn open(context: &Context, chain: &ChainClient, args: OpenArgs) -> Result<
     execute(context, chain, Act::Open(terms).body(), &args.execute).await
 }
 
-async fn show(context: &Context, chain: &ChainClient, merchant: &MerchantOf) -> Result<(), Failure> {
+async fn show(context: &Context, chain: &ChainClient, merchant: &MerchantOf) -> Outcome {
     let shop = chain.shop(&merchant.account(chain).await?).await?;
     let earned = match shop.terms.earn {
         0 => "nothing".into(),
@@ -163,8 +163,7 @@ async fn show(context: &Context, chain: &ChainClient, merchant: &MerchantOf) -> 
             format!("{} per POINT", Labels::of(chain, [asset]).await.show(asset, units))
         }
     };
-    let parameters = chain.module_parameters().await?;
-    let required = parameters.iter().find(|found| found.name == "mall.stake").map_or(0, |found| found.value);
+    let required = chain.parameter(&STAKE).await?;
     let state = match (shop.is_open, required.saturating_sub(shop.stake)) {
         (false, _) => "closed".into(),
         (true, 0) => "open".into(),
@@ -192,7 +191,7 @@ async fn show(context: &Context, chain: &ChainClient, merchant: &MerchantOf) -> 
     })
 }
 
-pub(crate) async fn run(context: &Context, command: MallCommand) -> Result<(), Failure> {
+pub(crate) async fn run(context: &Context, command: MallCommand) -> Outcome {
     let chain = || context.chain();
     match command {
         MallCommand::Open(args) => open(context, &chain()?, args).await,
@@ -210,7 +209,8 @@ pub(crate) async fn run(context: &Context, command: MallCommand) -> Result<(), F
         MallCommand::Ls { merchant } => catalogue::list(context, &chain()?, &merchant).await,
         MallCommand::Stock { sku, change: StockArgs { add, remove, set }, reference, acting } => {
             let change = add.map(StockChange::Add).or(remove.map(StockChange::Remove));
-            let (chain, change) = (chain()?, change.unwrap_or(StockChange::Set(set.unwrap_or(0))));
+            let chain = chain()?;
+            let change = change.unwrap_or(StockChange::Set(set.unwrap_or(0)));
             let act = Act::Stock { merchant: acting.merchant(&chain).await?, sku, change, reference };
             execute(context, &chain, act.body(), &acting.execute).await
         }

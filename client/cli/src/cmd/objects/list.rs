@@ -4,6 +4,7 @@ use wmall_proto::file::{ListEntry, ObjectEntry, TrashEntry};
 use wmall_proto::{BucketName, ObjectName};
 
 use crate::cmd::context::Context;
+use crate::cmd::parse::parse_bucket;
 use crate::exit::Failure;
 use crate::output::{Listing, bytes, time};
 
@@ -36,7 +37,7 @@ pub(crate) struct LsArgs {
 pub(crate) async fn ls(context: &Context, args: LsArgs) -> Result<(), Failure> {
     let LsArgs { place, limit, after, delimiter, removed, former } = args;
     let (bucket, prefix) = place.split_once('/').unwrap_or((&place, ""));
-    let bucket = BucketName::new(bucket).map_err(Failure::usage)?;
+    let bucket = parse_bucket(bucket).map_err(Failure::usage)?;
     let mut left = limit.unwrap_or(u64::MAX);
     if removed {
         // Entries are sorted by name, then by version, oldest first.

@@ -16,7 +16,7 @@ use crate::cmd::chain::council::propose;
 use crate::cmd::chain::transaction::{ExecuteArgs, execute};
 use crate::cmd::context::Context;
 use crate::cmd::parse::parse_duration;
-use crate::exit::Failure;
+use crate::exit::{Failure, Outcome};
 use crate::output::{table, time};
 
 /// Pause between two passes of `relay --watch`, and after a pass with a failure, whose retries cost fees.
@@ -96,7 +96,7 @@ pub(crate) struct Relay {
     failed: u64,
 }
 
-async fn pass(one: &ChainClient, other: &ChainClient, key: &KeyFile) -> Result<Relay, Failure> {
+async fn pass(one: &ChainClient, other: &ChainClient, key: &KeyFile) -> Outcome<Relay> {
     let mut done = Relay::default();
     for (from, to) in [(one, other), (other, one)] {
         let id = to.genesis().id().0.0;
@@ -122,7 +122,7 @@ async fn relay(
     chains: (&ChainClient, &ChainClient),
     key: &KeyFile,
     watch: bool,
-) -> Result<(), Failure> {
+) -> Outcome {
     let print = |done: &Relay| {
         context.format.print(done, |done| {
             format!("{} delivered, {} refunded, {} failed", done.delivered, done.refunded, done.failed)
@@ -148,7 +148,7 @@ async fn relay(
     }
 }
 
-async fn list(context: &Context, chain: &ChainClient) -> Result<(), Failure> {
+async fn list(context: &Context, chain: &ChainClient) -> Outcome {
     let shown = Bridges { peers: chain.peers().await?, open: chain.outbox().await? };
     let labels = Labels::of(chain, Vec::from_iter(shown.peers.iter().map(|peer| peer.asset))).await;
     let short = |id: [u8; 32]| format!("{:.16}", Hex(id).to_string());
@@ -187,11 +187,7 @@ async fn list(context: &Context, chain: &ChainClient) -> Result<(), Failure> {
     })
 }
 
-pub(crate) async fn run(
-    context: &Context,
-    chain: &ChainClient,
-    command: BridgeCommand,
-) -> Result<(), Failure> {
+pub(crate) async fn run(context: &Context, chain: &ChainClient, command: BridgeCommand) -> Outcome {
     let open = |args: PeerArgs| match context.with_config(args.peer).chain()? {
         peer if peer.genesis().id() == chain.genesis().id() => {
             Err(Failure::usage("--peer names this chain itself").hint("give the other chain's configuration"))
@@ -221,7 +217,8 @@ pub(crate) async fn run(
         }
         BridgeCommand::Send { peer, to, amount, ttl, reference, execute: args } => {
             let other = open(peer)?;
-            let (peer, to) = (other.genesis().id().0.0, to.checked(chain).await?);
+            let peer = other.genesis().id().0.0;
+            let to = to.checked(chain).await?;
             let (_, units) = amount.of(chain, &AssetOf::Id(chain.peer(&peer).await?.asset)).await?;
             // A sender need not have access to the other chain.
             if let Err(missing @ ChainError::NotFound(_)) = other.peer(&chain.genesis().id().0.0).await {

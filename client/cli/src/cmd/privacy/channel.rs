@@ -21,7 +21,7 @@ use crate::cmd::chain::init::{self, ChainInitArgs};
 use crate::cmd::context::Context;
 use crate::cmd::files::{create_directory, replace};
 use crate::cmd::nodes::join::write_config;
-use crate::exit::Failure;
+use crate::exit::{Failure, Outcome};
 use crate::output::{line, table};
 
 #[derive(Debug, Subcommand)]
@@ -86,11 +86,11 @@ struct Member {
     address: Option<String>,
 }
 
-fn directory(context: &Context) -> Result<PathBuf, Failure> {
+fn directory(context: &Context) -> Outcome<PathBuf> {
     Ok(context.config_file()?.with_file_name("channels"))
 }
 
-fn config_of(context: &Context, name: &str) -> Result<PathBuf, Failure> {
+fn config_of(context: &Context, name: &str) -> Outcome<PathBuf> {
     Ok(directory(context)?.join(format!("{name}.toml")))
 }
 
@@ -99,13 +99,9 @@ fn failed(error: &dyn std::error::Error) -> Failure {
 }
 
 /// Writes this client's configuration for a channel, unless it has one.
-fn remember(
-    context: &Context,
-    name: &str,
-    genesis: &Path,
-    validators: &[MetadataAddress],
-) -> Result<(), Failure> {
-    let (file, own) = (config_of(context, name)?, context.client_config()?);
+fn remember(context: &Context, name: &str, genesis: &Path, validators: &[MetadataAddress]) -> Outcome {
+    let file = config_of(context, name)?;
+    let own = context.client_config()?;
     if !file.exists() {
         let [identity_dir, genesis] =
             [&own.identity_dir, genesis].map(|path| std::path::absolute(path).map_err(|e| failed(&e)));
@@ -119,7 +115,7 @@ fn remember(
 }
 
 /// Fails if this client knows another channel by this name.
-fn check_name(context: &Context, name: &str, genesis: &GenesisFiles) -> Result<(), Failure> {
+fn check_name(context: &Context, name: &str, genesis: &GenesisFiles) -> Outcome {
     let file = config_of(context, name)?;
     if file.exists()
         && Some(context.with_config(file.clone()).chain()?.genesis().id())
@@ -133,17 +129,19 @@ fn check_name(context: &Context, name: &str, genesis: &GenesisFiles) -> Result<(
 
 async fn join(
     context: &Context,
-    (genesis, dir): (&Path, &Path),
+    genesis: &Path,
+    dir: &Path,
     validator: &MetadataAddress,
     epoch: Option<u64>,
-) -> Result<(), Failure> {
+) -> Outcome {
     let files = GenesisFiles::new(genesis);
-    let (id, sections) =
-        (files.load().map_err(|e| failed(&e))?.id(), files.sections().map_err(|e| failed(&e))?);
+    let id = files.load().map_err(|e| failed(&e))?.id();
+    let sections = files.sections().map_err(|e| failed(&e))?;
     let name = channel_name(&sections).and_then(|name| NodeName::new(name).ok());
     let name =
         name.ok_or_else(|| Failure::usage(format!("{} is not the genesis of a channel", genesis.display())))?;
-    let (name, copy) = (name.as_str(), GenesisFiles::new(&dir.join("genesis")));
+    let name = name.as_str();
+    let copy = GenesisFiles::new(&dir.join("genesis"));
     let user = init::store_name(Some(name), &validator.name)?;
     check_name(context, name, &files)?;
     let file = dir.join("validator.toml");
@@ -167,9 +165,12 @@ async fn join(
     let scopes = [scope(wmall_archive::long_bucket(&id))?, scope(wmall_archive::short_bucket(&id))?];
     create_directory(dir)?;
     let equipped = init::equip(
-        (&context.connect().await?, &context.client_config()?),
-        (dir, validator),
-        (&files, Some(name)),
+        &context.connect().await?,
+        &context.client_config()?,
+        dir,
+        validator,
+        &files,
+        Some(name),
         &scopes,
     )
     .await;
@@ -190,7 +191,8 @@ async fn join(
     if !config.raw.key.exists() {
         wmall_chain::init(&config, InitOptions::default()).map_err(|e| failed(&e))?;
     }
-    let (key, request) = (load(&config.raw.key)?, dir.join("ready"));
+    let key = load(&config.raw.key)?;
+    let request = dir.join("ready");
     let signer = (key.public(), &key.signer() as &dyn wmall_rbft::Signer);
     replace(&request, &encode(&Ready::sign(&id, Epoch(epoch), validator.address.to_string(), signer)))?;
     line(&format!(
@@ -222,7 +224,7 @@ async fn describe(context: &Context, config: PathBuf) -> Channel {
     shown
 }
 
-async fn list(context: &Context) -> Result<(), Failure> {
+async fn list(context: &Context) -> Outcome {
     let entries =
         std::fs::read_dir(directory(context)?).into_iter().flatten().flatten().map(|entry| entry.path());
     let mut files =
@@ -250,16 +252,17 @@ async fn list(context: &Context) -> Result<(), Failure> {
     })
 }
 
-pub(crate) async fn run(context: &Context, command: ChannelCommand) -> Result<(), Failure> {
+pub(crate) async fn run(context: &Context, command: ChannelCommand) -> Outcome {
     match command {
         ChannelCommand::Create { name, chain } => {
-            let (genesis, validators) = (chain.dir.join("genesis"), chain.validators.clone());
+            let genesis = chain.dir.join("genesis");
+            let validators = chain.validators.clone();
             check_name(context, name.as_str(), &GenesisFiles::new(&genesis))?;
             init::init(context, chain, Some(name.as_str())).await?;
             remember(context, name.as_str(), &genesis, &validators)
         }
         ChannelCommand::Join { genesis, dir, validator, epoch } => {
-            join(context, (&genesis, &dir), &validator, epoch).await
+            join(context, &genesis, &dir, &validator, epoch).await
         }
         ChannelCommand::Leave { name, validator, out } => {
             let file = config_of(context, name.as_str())?;

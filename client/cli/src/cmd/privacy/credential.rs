@@ -13,13 +13,14 @@ use wmall_client::{ChainClient, CredentialFile};
 use wmall_ledger::{AccountId, Body};
 use wmall_runtime::clock::now_ms;
 
+use super::hidden::MoveArgs;
 use crate::cmd::chain::account::{AccountOf, SignArgs, id_of, load, parse_account};
-use crate::cmd::chain::amount::{AmountArgs, AssetOf, Labels, parse_amount};
+use crate::cmd::chain::amount::{AssetOf, Labels, parse_amount};
 use crate::cmd::chain::transaction::{ExecuteArgs, execute, execute_proven};
 use crate::cmd::context::Context;
 use crate::cmd::files::{read_at_most, write_secret};
 use crate::cmd::parse::parse_duration;
-use crate::exit::Failure;
+use crate::exit::{Failure, Outcome};
 use crate::output::{printable, time};
 
 const MAX_FILE_BYTES: u64 = 64 << 10;
@@ -123,15 +124,7 @@ pub(crate) enum CredentialCommand {
         #[command(flatten)]
         purpose: PurposeArgs,
         #[command(flatten)]
-        amount: AmountArgs,
-        /// Symbol or id of the asset.
-        #[arg(long, default_value = "0")]
-        asset: AssetOf,
-        /// Your own id for the payment. Sending it again has no effect.
-        #[arg(long, value_name = "TEXT")]
-        reference: Option<String>,
-        #[command(flatten)]
-        execute: ExecuteArgs,
+        payment: MoveArgs,
     },
     /// As a session, cast your pseudonym's only vote.
     Vote {
@@ -155,7 +148,7 @@ pub(crate) struct ShownPurpose {
 }
 
 impl PurposeArgs {
-    fn id(self) -> Result<PurposeId, Failure> {
+    fn id(self) -> Outcome<PurposeId> {
         Ok(PurposeId { owner: id_of(self.owner)?, name: self.name })
     }
 }
@@ -167,7 +160,7 @@ fn parse_attribute(text: &str) -> Result<(String, String), &'static str> {
 }
 
 /// Returns the value given for each attribute of the issuer.
-fn values(issuer: &Issuer, given: &[(String, String)]) -> Result<Vec<Option<String>>, Failure> {
+fn values(issuer: &Issuer, given: &[(String, String)]) -> Outcome<Vec<Option<String>>> {
     let value = |name: &String| given.iter().find(|(own, _)| own == name).map(|(_, value)| value.clone());
     let values = Vec::from_iter(issuer.attributes.iter().map(value));
     if values.iter().flatten().count() != given.len() {
@@ -179,15 +172,15 @@ fn values(issuer: &Issuer, given: &[(String, String)]) -> Result<Vec<Option<Stri
 
 async fn certify(
     chain: &ChainClient,
-    key: &Path,
+    key: wmall_chain_api::KeyFile,
     holders: Vec<AccountOf>,
     set: &[(String, String)],
     week: u64,
-) -> Result<Body, Failure> {
+) -> Outcome<Body> {
     if holders.len() > MAX_HOLDERS {
         return Err(Failure::usage(format!("one command certifies at most {MAX_HOLDERS} holders")));
     }
-    let (key, mut certificates) = (load(key)?, Vec::new());
+    let mut certificates = Vec::new();
     let issuer = chain.issuer(&key.account()).await?;
     let values: Option<Vec<String>> = values(&issuer, set)?.into_iter().collect();
     let values =
@@ -198,7 +191,7 @@ async fn certify(
     Ok(Act::Certify { certificates }.body())
 }
 
-async fn open(context: &Context, chain: &ChainClient, args: OpenArgs) -> Result<(), Failure> {
+async fn open(context: &Context, chain: &ChainClient, args: OpenArgs) -> Outcome {
     let OpenArgs { name, issuer, require, options, ttl, allowance, budget, asset, execute: args } = args;
     let issuer = id_of(issuer)?;
     let allowance = match allowance.zip(budget) {
@@ -220,13 +213,7 @@ async fn open(context: &Context, chain: &ChainClient, args: OpenArgs) -> Result<
     execute(context, chain, Act::Open { name, terms }.body(), &args).await
 }
 
-async fn fetch(
-    context: &Context,
-    chain: &ChainClient,
-    issuer: AccountId,
-    key: &Path,
-    out: &Path,
-) -> Result<(), Failure> {
+async fn fetch(context: &Context, chain: &ChainClient, issuer: AccountId, key: &Path, out: &Path) -> Outcome {
     let file = chain.credential(&load(key)?, issuer).await?;
     write_secret(out, &file.to_bytes())?;
     for certificate in file.certificates() {
@@ -245,7 +232,7 @@ async fn enrol(
     purpose: PurposeId,
     file: &Path,
     args: &ExecuteArgs,
-) -> Result<(), Failure> {
+) -> Outcome {
     let credential = CredentialFile::read(&read_at_most(file, MAX_FILE_BYTES)?).ok_or_else(|| {
         Failure::usage(format!("{} is not a valid credential", file.display()))
             .hint("save it again with `wmall credential fetch`")
@@ -258,9 +245,10 @@ async fn enrol(
     execute_proven(context, chain, chain.enrolment(&credential, purpose).await?, args).await
 }
 
-async fn show(context: &Context, chain: &ChainClient, id: &PurposeId) -> Result<(), Failure> {
+async fn show(context: &Context, chain: &ChainClient, id: &PurposeId) -> Outcome {
     let purpose = chain.purpose(id).await?;
-    let (attributes, terms) = (chain.issuer(&purpose.terms.issuer).await?.attributes, &purpose.terms);
+    let attributes = chain.issuer(&purpose.terms.issuer).await?.attributes;
+    let terms = &purpose.terms;
     let mut lines = vec![
         format!("issuer     {}", terms.issuer.address()),
         format!("closes     {}", time(terms.until_ms)),
@@ -287,24 +275,19 @@ async fn show(context: &Context, chain: &ChainClient, id: &PurposeId) -> Result<
     context.format.print(&ShownPurpose { purpose, attributes }, |_| lines.join("\n"))
 }
 
-pub(crate) async fn run(
-    context: &Context,
-    chain: &ChainClient,
-    command: CredentialCommand,
-) -> Result<(), Failure> {
+pub(crate) async fn run(context: &Context, chain: &ChainClient, command: CredentialCommand) -> Outcome {
     let (body, args) = match command {
         CredentialCommand::Issuer { attributes, execute } => {
-            (chain.found_issuer(&load(&execute.sign.key)?, attributes)?, execute)
+            (chain.found_issuer(&execute.key()?, attributes)?, execute)
         }
         CredentialCommand::Apply { issuer, execute } => {
-            (chain.application(&load(&execute.sign.key)?, id_of(issuer)?)?, execute)
+            (chain.application(&execute.key()?, id_of(issuer)?)?, execute)
         }
         CredentialCommand::Certify { holders, set, next_week, execute } => (
-            certify(chain, &execute.sign.key, holders, &set, week_of(now_ms()) + u64::from(next_week))
-                .await?,
+            certify(chain, execute.key()?, holders, &set, week_of(now_ms()) + u64::from(next_week)).await?,
             execute,
         ),
-        CredentialCommand::Pay { purpose, amount, asset, reference, execute } => {
+        CredentialCommand::Pay { purpose, payment: MoveArgs { amount, asset, reference, execute } } => {
             let (asset, units) = amount.of(chain, &asset).await?;
             (
                 Act::Pay { purpose: purpose.id()?, asset, units, reference: reference.unwrap_or_default() }

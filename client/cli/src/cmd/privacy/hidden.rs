@@ -6,9 +6,10 @@ use clap::Subcommand;
 use schemars::JsonSchema;
 use serde::Serialize;
 use wmall_chain_api::KeyFile;
+use wmall_chain_runtime::payments::REFERENCE_USED;
 use wmall_chain_runtime::point::POINT;
 use wmall_chain_runtime::shielded::{Act, Pool};
-use wmall_client::{AuditedNote, ChainClient, OwnNote, Payment};
+use wmall_client::{AuditedNote, ChainClient, OwnNote, Payment, SigningAs};
 use wmall_ledger::json::Decimal;
 use wmall_ledger::{AccountId, AssetId, encode};
 
@@ -20,21 +21,21 @@ use crate::cmd::chain::draft::read_draft;
 use crate::cmd::chain::transaction::{ExecuteArgs, execute, execute_proven, repeated};
 use crate::cmd::context::Context;
 use crate::cmd::files::replace;
-use crate::exit::Failure;
+use crate::exit::{Failure, Outcome};
 use crate::output::table;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct MoveArgs {
     #[command(flatten)]
-    amount: AmountArgs,
+    pub(super) amount: AmountArgs,
     /// Symbol or id of the asset.
     #[arg(long, default_value = "0")]
-    asset: AssetOf,
+    pub(super) asset: AssetOf,
     /// Your own id for the payment, which is public. Sending it again has no effect.
     #[arg(long, value_name = "TEXT")]
-    reference: Option<String>,
+    pub(super) reference: Option<String>,
     #[command(flatten)]
-    execute: ExecuteArgs,
+    pub(super) execute: ExecuteArgs,
 }
 
 #[derive(Debug, Subcommand)]
@@ -109,13 +110,9 @@ pub(crate) struct Audit {
     signed: bool,
 }
 
-async fn pay(
-    context: &Context,
-    chain: &ChainClient,
-    payment: Payment,
-    args: MoveArgs,
-) -> Result<(), Failure> {
-    let (key, (asset, units)) = (load(&args.execute.sign.key)?, args.amount.of(chain, &args.asset).await?);
+async fn pay(context: &Context, chain: &ChainClient, payment: Payment, args: MoveArgs) -> Outcome {
+    let key = args.execute.key()?;
+    let (asset, units) = args.amount.of(chain, &args.asset).await?;
     if units == 0 || args.execute.shared_account().is_some() {
         return Err(Failure::usage("a hidden payment moves at least 1 unit, for the key's own account"));
     }
@@ -130,29 +127,14 @@ async fn pay(
     if !reference.is_empty()
         && let Some(first) = chain.reference(&key.account(), &reference).await?
     {
-        let payee = if let Payment::Transfer(to) = payment {
-            Some(to).filter(|to| *to != key.account())
-        } else {
-            None
-        };
-        let public = |kind| if payment == kind { units } else { 0 };
-        let is_same_amount =
-            if payee.is_some() { chain.paid_hidden(&key, &first, units).await } else { Some(true) };
-        if is_same_amount == Some(false)
-            || first.content
-                != wmall_chain_runtime::shielded::reference_content(
-                    asset,
-                    payee,
-                    (public(Payment::Shield), public(Payment::Unshield)),
-                )
-        {
-            return Err(Failure::check(
-                "reference_used",
+        let is_same = chain.is_same_hidden(&key, &first, payment, asset, units).await;
+        if is_same == Some(false) {
+            return Err(Failure::of_result(
+                REFERENCE_USED,
                 "the reference was used for a different payment; nothing was sent",
-            )
-            .hint("choose another reference"));
+            ));
         }
-        if is_same_amount.is_none() {
+        if is_same.is_none() {
             eprintln!("warning: the first payment's hidden amount cannot be compared with this one");
         }
         return repeated(context, chain, &first).await;
@@ -169,14 +151,10 @@ async fn pay(
     .await
 }
 
-async fn balance(
-    context: &Context,
-    chain: &ChainClient,
-    asset: AssetId,
-    key: &KeyFile,
-) -> Result<(), Failure> {
-    let (pool, mut notes, labels) =
-        (chain.pool(asset).await?, chain.notes(key).await?, Labels::of(chain, [asset]).await);
+async fn balance(context: &Context, chain: &ChainClient, asset: AssetId, key: &KeyFile) -> Outcome {
+    let pool = chain.pool(asset).await?;
+    let mut notes = chain.notes(key).await?;
+    let labels = Labels::of(chain, [asset]).await;
     notes.retain(|note| note.asset == asset);
     let units = notes.iter().fold(0u64, |sum, note| sum.saturating_add(note.units));
     context.format.print(&Balance { units, notes, pool }, |Balance { notes, .. }| {
@@ -191,43 +169,15 @@ async fn balance(
     })
 }
 
-async fn audit(
-    context: &Context,
-    chain: &ChainClient,
-    file: &Path,
-    key: &KeyFile,
-    approve: bool,
-) -> Result<(), Failure> {
+async fn audit(context: &Context, chain: &ChainClient, file: &Path, key: &KeyFile, approve: bool) -> Outcome {
     let draft = read_draft(chain, file)?;
-    let (sender, own) = (draft.unsigned.sender, key.account());
-    let Some(Act::Move(action)) = Act::of(&draft.unsigned.body) else {
-        return Err(Failure::usage(format!("{} is not a hidden payment", file.display())));
-    };
-    // The signature would also authorize spending from any account that has this key.
-    let parties = [Some(sender), draft.unsigned.fee_payer].into_iter().flatten();
-    for party in parties {
-        if chain.keys_of(&party).await?.map_or(party == own, |keys| keys.contains(&key.public())) {
-            return Err(Failure::usage("the draft spends from an account of this key")
-                .hint("to allow that, use `wmall chain draft sign`"));
-        }
-    }
-    if action.auditor != Some(own) {
-        return Err(Failure::usage(
-            action.auditor.map_or("the draft's asset has no auditor".into(), |auditor| {
-                format!("the draft's auditor is {}, and not this key", auditor.address())
-            }),
-        ));
-    }
-    let notes = AuditedNote::all_in(&action, key).ok_or_else(|| {
-        Failure::check(
-            "bad_proof",
-            "the draft's amounts are not encrypted to this key, or do not match its commitments",
-        )
-        .hint("do not sign it")
-    })?;
+    let sender = draft.unsigned.sender;
+    let planner = chain.planner(key);
+    let (action, notes) = planner.audit(&draft).await?;
     let signed =
-        approve.then(|| wmall_client::CheckedDraft::new(draft, chain.genesis())?.sign(key)).transpose()?;
-    let (asset, labels) = (action.asset, Labels::of(chain, [action.asset]).await);
+        if approve { Some(planner.check_draft(draft, SigningAs::Auditor).await?.sign(key)?) } else { None };
+    let asset = action.asset;
+    let labels = Labels::of(chain, [action.asset]).await;
     let shown =
         Audit { sender, asset, shield: action.shield, unshield: action.unshield, notes, signed: approve };
     context.format.print(&shown, |Audit { shield, unshield, notes, .. }| {
@@ -244,11 +194,7 @@ async fn audit(
     signed.map_or(Ok(()), |signed| replace(file, &encode(&signed)))
 }
 
-pub(crate) async fn run(
-    context: &Context,
-    chain: &ChainClient,
-    command: HiddenCommand,
-) -> Result<(), Failure> {
+pub(crate) async fn run(context: &Context, chain: &ChainClient, command: HiddenCommand) -> Outcome {
     match command {
         HiddenCommand::Enable { asset, auditor, out, execute: args } => {
             let auditor = match auditor {

@@ -14,10 +14,10 @@ use wmall_proto::{BucketName, FileId};
 
 use crate::cmd::chain::account::{Recipient, SignArgs, load};
 use crate::cmd::chain::export::load_genesis;
-use crate::cmd::chain::transaction::{ExecuteArgs, execute, rehearse, step};
+use crate::cmd::chain::transaction::{ExecuteArgs, execute};
 use crate::cmd::context::Context;
 use crate::cmd::files::{read_at_most, write_secret};
-use crate::exit::Failure;
+use crate::exit::{Failure, Outcome};
 use crate::output::{Listing, time};
 
 #[derive(Debug, clap::Args)]
@@ -138,13 +138,9 @@ fn registration(key: &KeyFile) -> wmall_ledger::Body {
 }
 
 /// Publishes the key's own reader key, if the chain does not have it.
-pub(super) async fn ensure_registered(
-    context: &Context,
-    chain: &ChainClient,
-    key: &KeyFile,
-) -> Result<(), Failure> {
+pub(super) async fn ensure_registered(context: &Context, chain: &ChainClient, key: &KeyFile) -> Outcome {
     if chain.table_entry(&READERS, &key.account()).await?.is_none() {
-        step(chain, key, registration(key)).await?;
+        chain.planner(key).run(registration(key)).await?;
         context.confirm("registered this account's reader key");
     }
     Ok(())
@@ -159,7 +155,7 @@ struct Session {
 }
 
 impl Session {
-    async fn open(context: &Context, args: CollectionArgs) -> Result<Self, Failure> {
+    async fn open(context: &Context, args: CollectionArgs) -> Outcome<Self> {
         Ok(Self {
             key: load(&args.sign.key)?,
             chain: context.chain()?,
@@ -172,11 +168,12 @@ impl Session {
         PrivateRecords::open(&self.store, &self.chain, &self.key, &self.collection).await
     }
 
-    async fn step(&self, act: impl FnOnce(String) -> Act) -> Result<(), Failure> {
-        step(&self.chain, &self.key, act(self.collection.clone()).body()).await
+    async fn step(&self, act: impl FnOnce(String) -> Act) -> Outcome {
+        self.chain.planner(&self.key).run(act(self.collection.clone()).body()).await?;
+        Ok(())
     }
 
-    async fn create(&self, context: &Context, bucket: BucketName, immutable: bool) -> Result<(), Failure> {
+    async fn create(&self, context: &Context, bucket: BucketName, immutable: bool) -> Outcome {
         if self.store.bucket(bucket.clone()).await?.rules.retention_ms > 0 {
             return Err(Failure::usage(format!(
                 "bucket {bucket} has a retention, so its records could not be purged"
@@ -195,9 +192,10 @@ impl Session {
         Ok(())
     }
 
-    async fn grant(&self, context: &Context, account: Recipient, why: Regrant) -> Result<(), Failure> {
+    async fn grant(&self, context: &Context, account: Recipient, why: Regrant) -> Outcome {
         let is_member = why != Regrant::Removed;
-        let (account, mut failed) = (account.checked(&self.chain).await?, 0);
+        let account = account.checked(&self.chain).await?;
+        let mut failed = 0;
         self.step(|collection| Act::SetMember { collection, account, is_member }).await?;
         if self.chain.collection(&self.collection).await?.members.contains(&account) != is_member {
             return Err(Failure::check("stale", "the validators do not show the change of members yet")
@@ -223,7 +221,7 @@ impl Session {
         Ok(())
     }
 
-    async fn recover(&self, context: &Context, candidates: &[FileId]) -> Result<(), Failure> {
+    async fn recover(&self, context: &Context, candidates: &[FileId]) -> Outcome {
         let missing =
             self.records().await?.recover(candidates).await.inspect_err(|_| {
                 eprintln!("some records may not be recovered or purged yet; run this again")
@@ -237,14 +235,11 @@ impl Session {
         Ok(())
     }
 
-    async fn put(&self, context: &Context, content: &[u8]) -> Result<(), Failure> {
+    async fn put(&self, context: &Context, content: &[u8]) -> Outcome {
         let records = self.records().await?;
-        rehearse(
-            &self.chain,
-            &self.key,
-            Act::Commit { collection: self.collection.clone(), id: wmall_runtime::random::bytes() }.body(),
-        )
-        .await?;
+        let commit =
+            Act::Commit { collection: self.collection.clone(), id: wmall_runtime::random::bytes() }.body();
+        self.chain.planner(&self.key).plan(commit).await?;
         let id = records.store(content).await?;
         // The file stays even if this fails, because the commitment may still execute.
         let committed = self.step(|collection| Act::Commit { collection, id }).await;
@@ -256,15 +251,16 @@ impl Session {
 }
 
 /// Reads the CID at the start of each line.
-fn listed_files(list: &Path) -> Result<Vec<FileId>, Failure> {
+fn listed_files(list: &Path) -> Outcome<Vec<FileId>> {
     let text = wmall_runtime::text::read_trimmed(list)
         .map_err(|e| Failure::local(format!("cannot read {}", list.display()), &e))?;
     let parse = |cid: &str| cid.parse().map_err(|why| Failure::usage(format!("{}: {why}", list.display())));
     text.lines().filter_map(|line| line.split_whitespace().next()).map(parse).collect()
 }
 
-async fn list(context: &Context, chain: &ChainClient, name: &str) -> Result<(), Failure> {
-    let (collection, mut after) = (chain.collection(name).await?, None);
+async fn list(context: &Context, chain: &ChainClient, name: &str) -> Outcome {
+    let collection = chain.collection(name).await?;
+    let mut after = None;
     context.confirm(format!(
         "members: {}",
         Vec::from_iter(collection.members.iter().map(|member| member.address())).join(", ")
@@ -285,8 +281,9 @@ async fn list(context: &Context, chain: &ChainClient, name: &str) -> Result<(), 
     }
 }
 
-fn verify(context: &Context, file: &Path, genesis: Option<&Path>, out: Option<&Path>) -> Result<(), Failure> {
-    let (genesis, bytes) = (load_genesis(context, genesis)?, read_at_most(file, 2 * MAX_PRIVATE_BYTES)?);
+fn verify(context: &Context, file: &Path, genesis: Option<&Path>, out: Option<&Path>) -> Outcome {
+    let genesis = load_genesis(context, genesis)?;
+    let bytes = read_at_most(file, 2 * MAX_PRIVATE_BYTES)?;
     let (record, content) = Disclosure::verify(&bytes, &genesis).map_err(|why| {
         let why = if let wmall_client::ChainError::NotProven(why) = why { why } else { why.to_string() };
         Failure::check("bad_proof", format!("{}: {why}", file.display()))
@@ -297,7 +294,8 @@ fn verify(context: &Context, file: &Path, genesis: Option<&Path>, out: Option<&P
         return Ok(());
     }
     context.format.print(&record, |record| {
-        let (author, when) = (record.author.address(), time(record.time_ms));
+        let author = record.author.address();
+        let when = time(record.time_ms);
         format!(
             "proven: {author} committed to these {} bytes at {when}, as record {} of {}",
             content.len(),
@@ -307,7 +305,7 @@ fn verify(context: &Context, file: &Path, genesis: Option<&Path>, out: Option<&P
     })
 }
 
-pub(crate) async fn run(context: &Context, command: PrivateCommand) -> Result<(), Failure> {
+pub(crate) async fn run(context: &Context, command: PrivateCommand) -> Outcome {
     match command {
         PrivateCommand::Register(args) if args.shared_account().is_some() => {
             Err(Failure::usage("a reader key derives from one key file, so a shared account cannot have one")

@@ -1,8 +1,8 @@
 //! A shop's console: its terms, catalogue, orders and bids.
 
-use wmall_chain_runtime::mall::{Auction, Offer, Query, Shop, Target};
-use wmall_dashboard::{Block, Cell, Document, Field};
+use wmall_chain_runtime::mall::{Auction, Offer, Query, STAKE, Shop, Target};
 use wmall_ledger::AccountId;
+use wmall_pages::{Block, Cell, Document, Field};
 use wmall_runtime::clock::now_ms;
 
 use super::frame::{self, console, rating, shop_path};
@@ -28,11 +28,9 @@ pub(super) async fn overview(visit: &Visit<'_>, merchant: AccountId, query: &Par
             page.section("", [Block::text("The merchant has not opened a shop."), own(&["open_shop"])])
         );
     };
-    let parameters = visit.site.chain.module_parameters().await?;
+    let required = visit.site.chain.parameter(&STAKE).await?;
     let state = match is_open {
-        true if parameters.iter().any(|one| one.name == "mall.stake" && stake < one.value) => {
-            badge("stake too low", "warning")
-        }
+        true if stake < required => badge("stake too low", "warning"),
         true => badge("open", "stable"),
         false => badge("closed", "warning"),
     };

@@ -4,8 +4,8 @@ use serde_json::json;
 use wmall_chain_runtime::Audience;
 use wmall_chain_runtime::mall::Ratings;
 use wmall_chain_runtime::members::Role;
-use wmall_dashboard::{Cell, Document};
 use wmall_ledger::AccountId;
+use wmall_pages::{Cell, Document};
 
 use crate::error::Result;
 use crate::site::Visit;

@@ -2,7 +2,7 @@
 
 use wmall_chain_runtime::Audience;
 use wmall_chain_runtime::mall::{Order, OrderState, PAGE_SIZE, Party, Query, Step, WholeOrder};
-use wmall_dashboard::{Block, Cell, Document};
+use wmall_pages::{Block, Cell, Document};
 
 use super::frame::{self, start};
 use crate::cells::{self, badge, count, name_of, point, words};

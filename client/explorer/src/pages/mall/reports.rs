@@ -2,8 +2,8 @@
 
 use wmall_chain_runtime::Audience;
 use wmall_chain_runtime::mall::{Group, Query, Report};
-use wmall_dashboard::{Block, Document, Field};
 use wmall_ledger::AccountId;
+use wmall_pages::{Block, Document, Field};
 use wmall_runtime::clock::now_ms;
 use wmall_till::{Day, Grouping, SalesReport};
 

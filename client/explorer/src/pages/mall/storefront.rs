@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::json;
 use wmall_chain_runtime::mall::{Category, FileHash, Offer, OfferedVariant, Query, Results, Search, Shop};
 use wmall_client::Source;
-use wmall_dashboard::{Block, Card, Cell, Document, Field, Form};
+use wmall_pages::{Block, Card, Cell, Document, Field, Form};
 use wmall_proto::FileId;
 use wmall_runtime::clock::now_ms;
 use wmall_till::{MAX_DESCRIPTION_BYTES, MAX_IMAGE_BYTES, image_type};

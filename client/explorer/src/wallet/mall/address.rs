@@ -1,7 +1,7 @@
 //! Shows an order's delivery address to its shop, and deletes it for either party.
 
 use wmall_chain_api::AddressSecret;
-use wmall_dashboard::{Block, Document, Form};
+use wmall_pages::{Block, Document, Form};
 
 use crate::error::{Result, invalid};
 use crate::pages::mall::frame::start;
@@ -14,7 +14,8 @@ pub(crate) async fn page(
     secret: &AddressSecret,
     delete: bool,
 ) -> Result<Document> {
-    let (order, store) = (find(visit, id).await?.order, visit.site.required_store()?);
+    let order = find(visit, id).await?.order;
+    let store = visit.site.required_store()?;
     let delivery = order
         .delivery
         .as_ref()

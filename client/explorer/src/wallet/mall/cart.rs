@@ -17,36 +17,36 @@ use crate::error::{PageError, Result, unavailable};
 /// One variant in the cart.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Line {
-    pub(super) merchant: AccountId,
-    pub(super) sku: String,
-    pub(super) quantity: u32,
-    pub(super) product: u32,
+    pub(crate) merchant: AccountId,
+    pub(crate) sku: String,
+    pub(crate) quantity: u32,
+    pub(crate) product: u32,
     /// The product's name when it was added.
-    pub(super) name: String,
-    pub(super) referrer: Option<AccountId>,
+    pub(crate) name: String,
+    pub(crate) referrer: Option<AccountId>,
     /// Random, so that the order for these lines has a reference of its own.
-    pub(super) nonce: String,
+    pub(crate) nonce: String,
 }
 
 /// An order that was sent, and whose outcome the cart does not reflect yet.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(super) struct Sent {
-    pub(super) lines: Vec<Line>,
+pub(crate) struct Sent {
+    pub(crate) lines: Vec<Line>,
     /// When its transaction can no longer execute.
-    pub(super) until_ms: u64,
+    pub(crate) until_ms: u64,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(super) struct Cart {
-    pub(super) lines: Vec<Line>,
+pub(crate) struct Cart {
+    pub(crate) lines: Vec<Line>,
     /// Product ids.
-    pub(super) wishes: Vec<u32>,
-    pub(super) sent: Vec<Sent>,
+    pub(crate) wishes: Vec<u32>,
+    pub(crate) sent: Vec<Sent>,
 }
 
 impl Cart {
     /// Forgets a sent order. If it was placed, its units leave the cart.
-    pub(super) fn conclude(&mut self, ordered: &[Line], is_placed: bool) {
+    pub(crate) fn conclude(&mut self, ordered: &[Line], is_placed: bool) {
         let known = self.sent.len();
         self.sent.retain(|sent| reference(&sent.lines) != reference(ordered));
         for other in ordered.iter().filter(|_| is_placed && self.sent.len() < known) {
@@ -60,12 +60,12 @@ impl Cart {
     }
 }
 
-pub(super) fn units(lines: &[Line]) -> Vec<Units> {
+pub(crate) fn units(lines: &[Line]) -> Vec<Units> {
     lines.iter().map(|line| Units { sku: line.sku.clone(), quantity: line.quantity }).collect()
 }
 
 /// Returns the reference of an order for these lines. Checking out again after a timeout therefore cannot order twice.
-pub(super) fn reference(lines: &[Line]) -> String {
+pub(crate) fn reference(lines: &[Line]) -> String {
     let content = Vec::from_iter(lines.iter().map(|line| (&line.nonce, line.quantity)));
     format!("cart-{:.16}", blake3::hash(&encode(&content)).to_hex().as_str())
 }
@@ -100,13 +100,14 @@ impl Carts {
     }
 
     /// Changes a cart, and replaces its file atomically.
-    pub(super) fn change(
+    pub(crate) fn change(
         &self,
         account: &AccountId,
         change: impl FnOnce(&mut Cart) -> Result<()>,
     ) -> Result<()> {
         let _changing = self.changing.lock().unwrap_or_else(PoisonError::into_inner);
-        let (mut cart, file) = (self.load(account)?, self.file(account));
+        let mut cart = self.load(account)?;
+        let file = self.file(account);
         change(&mut cart)?;
         let saved = OutFile::create(&file).and_then(|mut out| {
             out.file().set_permissions(std::os::unix::fs::PermissionsExt::from_mode(0o600))?;
@@ -116,7 +117,7 @@ impl Carts {
         saved.map_err(|why| failed(&file, why))
     }
 
-    pub(super) fn conclude(&self, account: &AccountId, ordered: &[Line], is_placed: bool) -> Result<()> {
+    pub(crate) fn conclude(&self, account: &AccountId, ordered: &[Line], is_placed: bool) -> Result<()> {
         self.change(account, |cart| {
             cart.conclude(ordered, is_placed);
             Ok(())
@@ -124,7 +125,7 @@ impl Carts {
     }
 
     /// Returns a cart, after asking the chain for the outcome of its sent orders.
-    pub(super) async fn current(&self, chain: &ChainClient, account: &AccountId) -> Result<Cart> {
+    pub(crate) async fn current(&self, chain: &ChainClient, account: &AccountId) -> Result<Cart> {
         for Sent { lines, until_ms } in self.load(account)?.sent {
             let has_expired = until_ms < now_ms();
             let is_placed = chain.reference(account, &reference(&lines)).await?.is_some();

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use wmall_chain_runtime::mall::{MAX_LINES, OfferedVariant, Query};
-use wmall_dashboard::{Block, Document, Field, Form};
 use wmall_ledger::AccountId;
+use wmall_pages::{Block, Document, Field, Form};
 
 use super::cart::{Cart, Carts, Line};
 use crate::cells::{self, badge, count, point, words};
@@ -83,13 +83,15 @@ pub(crate) async fn page(visit: &Visit<'_>, carts: &Carts, account: &AccountId) 
 }
 
 async fn new_line(visit: &Visit<'_>, account: &AccountId, form: &Params) -> Result<Line> {
-    let (product, sku) = (offer(visit, form.get("product")?).await?.product, form.get::<String>("sku")?);
+    let product = offer(visit, form.get("product")?).await?.product;
+    let sku = form.get::<String>("sku")?;
     if !product.skus.contains(&sku) {
         return Err(invalid("the shop no longer sells this variant"));
     }
     // A damaged link must not keep anyone from buying.
     let referrer = form.optional("ref").ok().flatten().filter(|referrer| referrer != account);
-    let (name, nonce) = (product.details.name, format!("{:.16}", secret()));
+    let name = product.details.name;
+    let nonce = format!("{:.16}", secret());
     Ok(Line {
         merchant: product.merchant,
         sku,
@@ -117,7 +119,8 @@ fn add(cart: &mut Cart, new: Line) -> Result<()> {
 
 pub(crate) async fn change(
     visit: &Visit<'_>,
-    (carts, account): (&Carts, &AccountId),
+    carts: &Carts,
+    account: &AccountId,
     action: &str,
     form: &Params,
 ) -> Result<Reply> {

@@ -4,5 +4,4 @@ pub(super) mod address;
 pub(super) mod cart;
 pub(super) mod cart_page;
 pub(super) mod checkout;
-pub(super) mod forms;
-pub(super) mod plans;
+pub(super) mod import;

@@ -3,22 +3,16 @@
 use schemars::JsonSchema;
 use serde::Serialize;
 use wmall_chain_api::{Hex, ParametersView};
-use wmall_chain_runtime::Modules;
 use wmall_chain_runtime::council::Act;
-use wmall_chain_runtime::equity;
-use wmall_chain_runtime::point::POINT_DECIMALS;
-use wmall_chain_runtime::wmall::DECIDING_MODULES;
-use wmall_chain_runtime::{channels, decode_act, members, reserve};
+use wmall_chain_runtime::{Description, Modules, Style, decode_act, description, has_decisions};
 use wmall_client::ChainClient;
-use wmall_ledger::Runtime;
 use wmall_ledger::json::{Decimal, DecimalPairs};
-use wmall_ledger::{AccountId, AssetId, Parameters, Transaction, Unsigned, decode, show_key};
+use wmall_ledger::{AccountId, AssetId, Parameters, Runtime, Transaction, Unsigned, show_key};
 
 use super::parameters::parameter_rows;
-use crate::cmd::chain::amount::{Labels, show_amount};
-use crate::cmd::chain::receipt::summary;
+use crate::cmd::chain::amount::Labels;
 use crate::cmd::context::Context;
-use crate::exit::Failure;
+use crate::exit::{Failure, Outcome};
 use crate::output::{printable, table, time};
 
 /// A council decision and its signatures.
@@ -71,61 +65,11 @@ enum ShownAct {
     },
 }
 
-/// Lists the accounts and keys of a decision about WMALL.
-fn of_equity(act: &equity::Act) -> String {
-    let keys = |committee: &equity::Committee| -> String {
-        let lines = committee.keys.iter().map(|key| format!("\ncommittee  {}", show_key(key)));
-        lines.chain([format!("\nthreshold  {}", committee.threshold)]).collect()
-    };
-    match act {
-        equity::Act::Create { beneficiaries: to, committee, .. } => {
-            let names = ["financing", "community", "research", "business", "marketing", "team"];
-            let accounts = [to.financing, to.community, to.research, to.business, to.marketing, to.team];
-            let lines = names
-                .iter()
-                .zip(accounts)
-                .map(|(name, account)| format!("\n{name:<11}{}", account.address()));
-            lines.chain([keys(committee)]).collect()
-        }
-        equity::Act::SetCommittee(committee) => keys(committee),
-        _ => String::new(),
-    }
-}
-
-/// Lists the validators that a bridge trusts, and the decimals of its vouchers.
-fn of_bridge(act: &channels::Act) -> String {
-    let channels::Act::Connect { validators, side, .. } = act else { return String::new() };
-    let decimals = match side {
-        channels::Side::Vouchers { decimals, .. } => format!("\ndecimals   {decimals}"),
-        channels::Side::Lock { .. } => String::new(),
-    };
-    validators.iter().map(|key| format!("\nvalidator  {}", show_key(key))).chain([decimals]).collect()
-}
-
 /// Describes a decision of another module, with all its figures.
-fn of_module(unsigned: &Unsigned) -> Option<ShownAct> {
-    let (name, action) = decode_act(&unsigned.body).filter(|(name, _)| DECIDING_MODULES.contains(name))?;
-    let point = |units| show_amount(units, POINT_DECIMALS);
-    let figures = match (name, decode(&unsigned.body.payload), decode(&unsigned.body.payload)) {
-        ("members", Ok(members::Act::Admit { deposit: deposit @ 1.., .. }), _) => {
-            format!(", and a deposit of {} POINT", point(deposit))
-        }
-        ("reserve", _, Ok(reserve::Act::List { ceiling, haircut_bps, .. })) => {
-            format!(
-                ", with a ceiling of {} POINT and a haircut of {}%",
-                point(ceiling),
-                show_amount(haircut_bps.into(), 2)
-            )
-        }
-        ("equity", ..) => decode(&unsigned.body.payload).map(|act| of_equity(&act)).unwrap_or_default(),
-        ("channels", ..) => decode(&unsigned.body.payload).map(|act| of_bridge(&act)).unwrap_or_default(),
-        _ => String::new(),
-    };
-    (unsigned.sender == wmall_ledger::council()).then(|| ShownAct::Module {
-        name,
-        action,
-        summary: summary(unsigned) + &figures,
-    })
+fn of_module(Unsigned { sender, body, .. }: &Unsigned, summary: String) -> Option<ShownAct> {
+    let (name, action) =
+        decode_act(body).filter(|_| has_decisions(body) && *sender == wmall_ledger::council())?;
+    Some(ShownAct::Module { name, action, summary })
 }
 
 /// Whether the association has the council's powers. This is false if no validator responds.
@@ -134,11 +78,7 @@ pub(super) async fn is_handed_over(chain: &ChainClient) -> bool {
 }
 
 /// Prints a decision.
-pub(super) async fn show(
-    context: &Context,
-    chain: &ChainClient,
-    decision: &Transaction,
-) -> Result<(), Failure> {
+pub(super) async fn show(context: &Context, chain: &ChainClient, decision: &Transaction) -> Outcome {
     if decision.unsigned.sender != wmall_ledger::council() || decision.unsigned.fee_payer.is_some() {
         return Err(wmall_client::InvalidDraft::NoDecision.into());
     }
@@ -151,16 +91,20 @@ pub(super) async fn show(
 }
 
 /// Returns a decision, and in words what it changes in the chain's current state. Offline, the comparison is left out.
-pub(crate) async fn examine(
-    chain: &ChainClient,
-    decision: &Transaction,
-) -> Result<(Decision, String), Failure> {
+pub(crate) async fn examine(chain: &ChainClient, decision: &Transaction) -> Outcome<(Decision, String)> {
     let unsigned = &decision.unsigned;
     let foreign = || Failure::usage("this transaction is not a council decision that this release knows");
     let (council, seats, current) = tokio::join!(chain.council(), chain.validators(), chain.parameters());
+    let Description { sentence, notes, .. } = description(&unsigned.body, None);
+    let lines = |style: &mut Style<'_>| {
+        notes.iter().fold(sentence.render(style), |all, (name, part)| {
+            format!("{all}\n{name:<11}{}", part.render(style))
+        })
+    };
+    let summary = Labels::render(chain, lines).await;
     let same_seats = |act| (act, Vec::new(), Some(Vec::new()));
     let (act, added, removed) = match Act::of(&unsigned.body) {
-        None => same_seats(of_module(unsigned).ok_or_else(foreign)?),
+        None => same_seats(of_module(unsigned, summary.clone()).ok_or_else(foreign)?),
         Some(Act::Membership { keys, joining }) => {
             let address =
                 |key| joining.iter().find(|ready| ready.key == key).map(|ready| ready.address.clone());
@@ -187,11 +131,6 @@ pub(crate) async fn examine(
         Some(Act::Permit { account, permitted }) => same_seats(ShownAct::Permit { account, permitted }),
         Some(Act::SpendFees { asset, to, units }) => same_seats(ShownAct::SpendFees { asset, to, units }),
     };
-    let labels = match &act {
-        ShownAct::SpendFees { asset, .. } => Labels::of(chain, [*asset]).await,
-        ShownAct::Module { summary, .. } => Labels::of_texts(chain, [summary]).await,
-        _ => Labels::of(chain, []).await,
-    };
     let shown = Decision {
         id: unsigned.id().into(),
         valid_until_ms: unsigned.valid_until_ms,
@@ -203,20 +142,20 @@ pub(crate) async fn examine(
         removed,
         act,
     };
-    let change = shown.change(current.as_ref().ok(), &labels);
+    let change = shown.change(current.as_ref().ok(), summary);
     Ok((shown, change))
 }
 
 impl Decision {
-    fn change(&self, current: Option<&ParametersView>, labels: &Labels) -> String {
+    fn change(&self, current: Option<&ParametersView>, summary: String) -> String {
         let meaning =
             |name: &str| Modules.parameters().iter().find(|one| one.name == name).map_or("", |one| one.about);
         match &self.act {
-            ShownAct::Module { summary, .. } => labels.apply(summary),
+            ShownAct::Module { .. } | ShownAct::Permit { .. } | ShownAct::SpendFees { .. } => summary,
             ShownAct::Validators(seats) => self.describe_validators(seats),
             ShownAct::Parameters(next) => describe_parameters(current, next),
-            ShownAct::Upgrade(protocol) => {
-                format!("activate protocol {protocol} with a new epoch; this cannot be undone")
+            ShownAct::Upgrade(_) => {
+                format!("{summary} with a new epoch; this cannot be undone")
             }
             ShownAct::ModuleParameters(changes) => table(
                 &["parameter", "value", "meaning"],
@@ -224,13 +163,6 @@ impl Decision {
                     vec![name.escape_debug().to_string(), value.to_string(), meaning(name).into()]
                 }),
             ),
-            ShownAct::Permit { account, permitted: true } => {
-                format!("grant a permit to {}", account.address())
-            }
-            ShownAct::Permit { account, .. } => format!("withdraw the permit of {}", account.address()),
-            ShownAct::SpendFees { asset, to, units } => {
-                format!("pay {} of the collected fees to {}", labels.show(*asset, *units), to.address())
-            }
         }
     }
 
@@ -242,7 +174,8 @@ impl Decision {
             }
             _ => change.into(),
         };
-        let (signed, needed) = (self.signed_by.len(), self.needed);
+        let signed = self.signed_by.len();
+        let needed = self.needed;
         let (expiry, next) = if self.valid_until_ms < wmall_runtime::clock::now_ms() {
             ("expired", "draft it again")
         } else if signed >= usize::from(needed) {

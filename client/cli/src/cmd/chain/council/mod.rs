@@ -8,29 +8,26 @@ mod upgrade;
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
-use wmall_chain_api::{Hex, KeyFile};
-use wmall_chain_runtime::Code;
-use wmall_chain_runtime::council::{Act, Ready};
-use wmall_client::{ChainClient, CheckedDraft, harm_of_membership};
-use wmall_ledger::{Body, MAX_LANES, Transaction, decode, encode, show_key};
-use wmall_rbft::{Epoch, PublicKey, ValidatorSet};
-
-use super::account::{Recipient, SignArgs, load, parse_key};
-use super::amount::with_amounts;
-use super::amount::{AmountArgs, AssetOf};
-use super::draft::check_replaceable;
-use crate::cmd::context::Context;
-use crate::cmd::files::{read, replace};
-use crate::exit::Failure;
-use crate::output::line;
 use decision::show;
 use parameters::parameter_rows;
-use wmall_chain_runtime::electorate_of;
+use wmall_chain_api::{Hex, KeyFile};
+use wmall_chain_runtime::council::{Act, Ready};
 use wmall_chain_runtime::wmall::NEEDS_PROPOSAL;
+use wmall_chain_runtime::{Code, electorate_of};
+use wmall_client::{ChainClient, PlanError, SigningAs, harm_of_membership};
+use wmall_ledger::{Body, MAX_LANES, Transaction, decode, encode, show_key};
+use wmall_rbft::{Epoch, PublicKey, ValidatorSet};
 
 pub(crate) use self::decision::{Decision, examine};
 pub(crate) use self::parameters::AllParameters;
 pub(crate) use self::upgrade::check_upgrade;
+use super::account::{Recipient, SignArgs, load, parse_key};
+use super::amount::{AmountArgs, AssetOf, Labels};
+use super::draft::check_replaceable;
+use crate::cmd::context::Context;
+use crate::cmd::files::{read, replace};
+use crate::exit::{Failure, Outcome};
+use crate::output::line;
 
 /// Subcommands of `wmall chain council`.
 #[derive(Debug, Subcommand)]
@@ -121,11 +118,7 @@ pub(crate) enum CouncilCommand {
 /// validator set, so executing one must invalidate the others.
 const PARAMETER_LANES: u8 = MAX_LANES as u8 - 1;
 
-pub(crate) async fn run(
-    context: &Context,
-    chain: &ChainClient,
-    command: CouncilCommand,
-) -> Result<(), Failure> {
+pub(crate) async fn run(context: &Context, chain: &ChainClient, command: CouncilCommand) -> Outcome {
     match command {
         CouncilCommand::Seats { add, remove, force, out } => {
             let joining = add.iter().map(|file| read_ready(file)).collect::<Result<Vec<_>, _>>()?;
@@ -181,10 +174,9 @@ pub(crate) async fn run(
         }
         CouncilCommand::Show { file } => show(context, chain, &read_decision(&file)?).await,
         CouncilCommand::Sign { sign, force, file } => {
-            let checked = CheckedDraft::decision(read_decision(&file)?, chain.genesis())?;
             let key = load(&sign.key)?;
-            check_member(chain, &key, force).await?;
-            let signed = checked.sign(&key)?;
+            let role = if force { SigningAs::LaterCouncil } else { SigningAs::Council };
+            let signed = chain.planner(&key).check_draft(read_decision(&file)?, role).await?.sign(&key)?;
             show(context, chain, &signed).await?;
             replace(&file, &encode(&signed))
         }
@@ -192,38 +184,14 @@ pub(crate) async fn run(
 }
 
 /// Drafts a decision in the next nonce lane, and writes it to `out`.
-pub(crate) async fn propose(
-    context: &Context,
-    chain: &ChainClient,
-    body: Body,
-    out: &Path,
-) -> Result<(), Failure> {
+pub(crate) async fn propose(context: &Context, chain: &ChainClient, body: Body, out: &Path) -> Outcome {
     save_draft(context, chain, &draft(chain, body, next_lane(context, chain)?).await?, out).await
 }
 
-/// Rejects a key that is not on the council. If no validator responds, checks the genesis council instead, or
-/// skips the check with `force`.
-async fn check_member(chain: &ChainClient, key: &KeyFile, force: bool) -> Result<(), Failure> {
-    let (keys, hint) = match chain.council().await {
-        Ok((keys, _)) => {
-            (keys, "sign with a member's key; `wmall chain council show FILE` lists the members")
-        }
-        Err(_) if force => return Ok(()),
-        Err(_) => (
-            chain.genesis().council.keys.clone(),
-            "no validator responds, so only the genesis was checked; use --force if the key joined later",
-        ),
-    };
-    if keys.contains(&key.public()) {
-        return Ok(());
-    }
-    Err(Failure::check("not_on_council", format!("key {} is not on the council", show_key(&key.public())))
-        .hint(hint))
-}
-
 /// Rejects a decision or a draft that lacks signatures.
-pub(crate) fn check_signed(transaction: &Transaction) -> Result<(), Failure> {
-    let (signed, needed) = (transaction.signatures.len(), usize::from(transaction.unsigned.signatures));
+pub(crate) fn check_signed(transaction: &Transaction) -> Outcome {
+    let signed = transaction.signatures.len();
+    let needed = usize::from(transaction.unsigned.signatures);
     if signed >= needed {
         return Ok(());
     }
@@ -236,9 +204,10 @@ pub(crate) fn check_signed(transaction: &Transaction) -> Result<(), Failure> {
 
 /// Prints how a parameter decision differs from the current parameters. This reveals if it would undo a
 /// decision made since it was drafted.
-pub(crate) async fn announce_parameters(chain: &ChainClient, body: &Body) -> Result<(), Failure> {
+pub(crate) async fn announce_parameters(chain: &ChainClient, body: &Body) -> Outcome {
     let Some(Act::Parameters(next)) = Act::of(body) else { return Ok(()) };
-    let (before, after) = (parameter_rows(&chain.parameters().await?), parameter_rows(&(&next).into()));
+    let before = parameter_rows(&chain.parameters().await?);
+    let after = parameter_rows(&(&next).into());
     for (old, new) in before.iter().zip(&after).filter(|(old, new)| old != new) {
         eprintln!("this decision changes {} from {} to {}", old[0], old[1], new[1]);
     }
@@ -249,7 +218,7 @@ pub(crate) async fn announce_parameters(chain: &ChainClient, body: &Body) -> Res
 }
 
 /// Rejects a membership change that would leave too few running validators. With `force`, only warns.
-pub(crate) async fn check_membership(chain: &ChainClient, body: &Body, force: bool) -> Result<(), Failure> {
+pub(crate) async fn check_membership(chain: &ChainClient, body: &Body, force: bool) -> Outcome {
     let Some(Act::Membership { keys, .. }) = Act::of(body) else { return Ok(()) };
     match harm_of_membership(&chain.statuses().await, &chain.validators().await?.seats, &keys) {
         Some(harm) if force => eprintln!("warning: {harm}"),
@@ -269,7 +238,7 @@ pub(crate) async fn ready(
     key: &KeyFile,
     address: &wmall_proto::Address,
     out: &Path,
-) -> Result<(), Failure> {
+) -> Outcome {
     let epoch = Epoch(chain.validators().await?.epoch);
     let signer = (key.public(), &key.signer() as &dyn wmall_rbft::Signer);
     check_replaceable::<Ready>(out)?;
@@ -281,7 +250,7 @@ pub(crate) async fn ready(
 }
 
 /// Returns the lane after the one that this client used last, or a random one if that is not known.
-fn next_lane(context: &Context, chain: &ChainClient) -> Result<u8, Failure> {
+fn next_lane(context: &Context, chain: &ChainClient) -> Outcome<u8> {
     let file = context.chain_file(chain, "council-lane")?;
     let last = std::fs::read_to_string(&file).ok().and_then(|text| text.trim().parse().ok());
     let lane = last.unwrap_or_else(|| wmall_runtime::random::bytes::<1>()[0]) % PARAMETER_LANES + 1;
@@ -296,39 +265,36 @@ fn invalid_draft(reason: impl std::fmt::Display) -> Failure {
 }
 
 /// Drafts a decision, and rejects it if it could not execute.
-async fn draft(chain: &ChainClient, body: Body, lane: u8) -> Result<Transaction, Failure> {
+async fn draft(chain: &ChainClient, body: Body, lane: u8) -> Outcome<Transaction> {
     let decision = chain.draft_in_lane(body, lane).await?;
-    let (mut members, needed) = chain.council().await?;
-    members.truncate(needed.into());
-    let simulated = chain.simulate(&decision.unsigned, &members).await?;
-    match simulated.reason {
-        Some(reason) if simulated.code == Code::ChangeDue as u16 => {
-            eprintln!("warning: {reason}; this draft starts from the current validators");
+    match chain.check_decision(&decision.unsigned).await {
+        Err(PlanError::Rejected(why)) if why.code == Code::ChangeDue as u16 => {
+            eprintln!("warning: {why}; this draft starts from the current validators")
         }
-        Some(_) if simulated.code == NEEDS_PROPOSAL && electorate_of(&decision.unsigned.body).is_some() => {}
-        Some(reason) => return Err(invalid_draft(with_amounts(chain, reason).await)),
-        None => {}
+        Err(PlanError::Rejected(why))
+            if why.code == NEEDS_PROPOSAL && electorate_of(&decision.unsigned.body).is_some() => {}
+        Err(PlanError::Rejected(why)) => {
+            return Err(
+                invalid_draft(Labels::render(chain, |style| why.render(style)).await).hint(why.result().hint)
+            );
+        }
+        checked => drop(checked?),
     }
     Ok(decision)
 }
 
-async fn save_draft(
-    context: &Context,
-    chain: &ChainClient,
-    decision: &Transaction,
-    out: &Path,
-) -> Result<(), Failure> {
+async fn save_draft(context: &Context, chain: &ChainClient, decision: &Transaction, out: &Path) -> Outcome {
     check_replaceable::<Transaction>(out)?;
     replace(out, &encode(decision))?;
     context.confirm(format!("created {}", out.display()));
     show(context, chain, decision).await
 }
 
-fn read_decision(file: &Path) -> Result<Transaction, Failure> {
+fn read_decision(file: &Path) -> Outcome<Transaction> {
     decode(&read(file)?).map_err(|e| Failure::usage(format!("{} is not a decision: {}", file.display(), e.0)))
 }
 
-fn read_ready(file: &Path) -> Result<Ready, Failure> {
+fn read_ready(file: &Path) -> Outcome<Ready> {
     let hint = "create the statement with `chain ready`";
     decode(&read(file)?).map_err(|e| {
         Failure::usage(format!("{} is not a readiness statement: {}", file.display(), e.0)).hint(hint)

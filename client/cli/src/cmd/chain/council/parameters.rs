@@ -8,11 +8,11 @@ use wmall_chain_runtime::council::Act;
 use wmall_client::ChainClient;
 use wmall_ledger::{ModuleParameter, NEWEST_PROTOCOL, Runtime};
 
-use crate::exit::Failure;
+use crate::exit::{Failure, Outcome};
 use crate::output::table;
 
 /// Sets one parameter, by its name in `chain.toml`. Returns the name and the value.
-fn change(parameters: &mut ParametersView, text: &String) -> Result<(String, u64), Failure> {
+fn change(parameters: &mut ParametersView, text: &String) -> Outcome<(String, u64)> {
     let malformed = || {
         Failure::usage(format!(
             "{text:?} is not NAME=NUMBER with a known parameter name; run the command without --set to \
@@ -20,7 +20,8 @@ fn change(parameters: &mut ParametersView, text: &String) -> Result<(String, u64
         ))
     };
     let (name, number) = text.split_once('=').ok_or_else(malformed)?;
-    let (name, number) = (name.trim(), number.trim());
+    let name = name.trim();
+    let number = number.trim();
     let number = match name {
         "max_batch_bytes" => wmall_runtime::human::parse_bytes(number).map_err(Failure::usage)?,
         _ => number.parse().map_err(|_| malformed())?,
@@ -59,7 +60,7 @@ pub(crate) struct AllParameters {
 
 impl AllParameters {
     /// Applies `NAME=NUMBER` changes to the current parameters. Also returns the decision that makes them.
-    pub(super) async fn after(chain: &ChainClient, changes: &[String]) -> Result<(Self, Act), Failure> {
+    pub(super) async fn after(chain: &ChainClient, changes: &[String]) -> Outcome<(Self, Act)> {
         // Validators of release 0.1.0 have no module parameters.
         let mut all = Self {
             chain: chain.parameters().await?,

@@ -6,11 +6,12 @@ use wmall_client::ChainClient;
 use wmall_ledger::{Body, decode, show_key};
 
 use super::decision::is_handed_over;
-use crate::exit::Failure;
+use crate::exit::{Failure, Outcome};
 
 /// Returns the decision that activates the next version, if enough validators announce support for it now.
-pub(super) async fn collect(chain: &ChainClient) -> Result<Act, Failure> {
-    let (seats, id) = (chain.validators().await?.seats, chain.genesis().id());
+pub(super) async fn collect(chain: &ChainClient) -> Outcome<Act> {
+    let seats = chain.validators().await?.seats;
+    let id = chain.genesis().id();
     let statuses: Vec<_> = chain.statuses().await.into_iter().filter_map(|(_, status)| status.ok()).collect();
     let versions = || statuses.iter().filter_map(|status| status.protocol.as_ref());
     let current = versions().map(|versions| versions.current).max().unwrap_or(1);
@@ -20,7 +21,9 @@ pub(super) async fn collect(chain: &ChainClient) -> Result<Act, Failure> {
             Failure::check("invalid_draft", why).hint("install a newer release on all validators first")
         );
     }
-    let (protocol, mut support, mut lacking) = (current.saturating_add(1), Vec::new(), Vec::new());
+    let protocol = current.saturating_add(1);
+    let mut support = Vec::new();
+    let mut lacking = Vec::new();
     let tolerated = if is_handed_over(chain).await { faulty(seats.len()) } else { 0 };
     for seat in seats {
         let status = statuses.iter().find(|status| status.key == seat.key);
@@ -43,7 +46,7 @@ pub(super) async fn collect(chain: &ChainClient) -> Result<Act, Failure> {
 }
 
 /// Rejects an upgrade if a validator has been downgraded or stopped since the decision was drafted.
-pub(crate) async fn check_upgrade(chain: &ChainClient, body: &Body) -> Result<(), Failure> {
+pub(crate) async fn check_upgrade(chain: &ChainClient, body: &Body) -> Outcome {
     let Some(Act::Upgrade { protocol, .. }) = Act::of(body) else { return Ok(()) };
     let mut versions = chain.statuses().await.into_iter().filter_map(|(_, status)| status.ok()?.protocol);
     if versions.any(|versions| versions.next.unwrap_or(versions.current) >= protocol) {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use wmall_client::{Client, ClientError, PutOptions, Source};
+use wmall_proto::marks::Mark;
 use wmall_proto::rpc::{Ack, Reference};
 use wmall_proto::{BucketName, ErrorCode, ObjectName, RpcError};
 
@@ -81,7 +82,7 @@ async fn transfer(
         Err(error) if error.code() != ErrorCode::Changed => Err(error.into()),
         Err(error) if output.status.success() => Ok(Copied::Unreadable(error.to_string())),
         Err(_) => Ok(match error_of(&output) {
-            why if why.starts_with("error[not_found]: there is no file") => Copied::Expired,
+            why if Mark::NO_FILE_IN_FORMAT_1.is_on(&why) => Copied::Expired,
             why => Copied::Unreadable(why),
         }),
     }

@@ -17,6 +17,7 @@ use wmall_proto::{BucketName, ObjectName};
 use super::content::{self, Stamp};
 use super::filter::Filter;
 use super::report::{Outcome, Report};
+use crate::cmd::parse::parse_bucket;
 use crate::exit::Failure;
 
 /// Largest file that is held in memory whole. Larger files are streamed.
@@ -43,7 +44,7 @@ impl Remote {
                 .hint("write BUCKET/ for a whole bucket")
         };
         let (bucket, prefix) = text.split_once('/').ok_or_else(|| invalid(&"it has no slash"))?;
-        let bucket = BucketName::new(bucket).map_err(|error| invalid(&error))?;
+        let bucket = parse_bucket(bucket).map_err(|error| invalid(&error))?;
         if !prefix.is_empty() {
             ObjectName::new(prefix).map_err(|error| invalid(&error))?;
         }

@@ -100,6 +100,11 @@ fn sides(
     dest: &OsStr,
     is_directory: Option<impl Fn(&OsStr) -> bool>,
 ) -> Result<(Direction, PathBuf, Remote), Failure> {
+    if let Some(url) =
+        [source, dest].iter().filter_map(|side| side.to_str()).find(|side| side.starts_with("s3://"))
+    {
+        Remote::parse(url)?;
+    }
     let remote = |side: &OsStr| side.to_str().and_then(|text| Remote::parse(text).ok());
     let unclear = |why: &str| {
         Failure::usage(format!("cannot tell the directory from the bucket: {why}"))

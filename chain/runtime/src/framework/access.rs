@@ -1,0 +1,96 @@
+//! Decides who may see a transaction, a state key or the changes of a supply. What no module declares is for auditors.
+
+use wmall_ledger::{
+    AccountId, AssetId, Event, Key, LedgerEvent, Reader, Receipt, StateError, Unsigned, asset_key, council,
+};
+
+use super::audience::{Audience, Viewer, Visibility};
+use super::registry::{Modules, Registry, action, find};
+use super::views::accounts;
+
+/// How much of a transaction a caller may see.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Sight {
+    /// The transaction, its receipt and their proof.
+    Whole,
+    /// Only what [`Viewer::own_part`] keeps, because the rest concerns other recipients.
+    OwnPart,
+    /// Only that its id is in a block.
+    Nothing,
+}
+
+/// Returns whether a scheduled action pays many accounts, as auctions, releases, rewards and orders do.
+pub(crate) fn is_shared(receipt: &Receipt) -> bool {
+    let is_batch = |module| find(module).map_or(module != 0, |module| module.due_is_batch);
+    receipt
+        .ledger_events()
+        .any(|event| matches!(event, LedgerEvent::Scheduled { module, .. } if is_batch(module)))
+}
+
+impl Viewer {
+    /// Decides on a transaction, or on a scheduled action if `unsigned` is `None`. `receipt` is `None` until it has
+    /// executed.
+    pub fn sight(&self, unsigned: Option<&Unsigned>, receipt: Option<&Receipt>) -> Sight {
+        let sees = |account: &AccountId| self.may_see(Audience::Account(*account));
+        let of_scheduled =
+            Visibility { audience: Audience::Auditors, is_batch: receipt.is_some_and(is_shared) };
+        let Visibility { audience, is_batch } = unsigned.map_or(of_scheduled, visibility);
+        if self.may_see(audience) || unsigned.is_some_and(|unsigned| sees(&unsigned.sender)) {
+            return Sight::Whole;
+        }
+        let mut parties = unsigned.map(accounts).unwrap_or_default();
+        parties
+            .extend(receipt.into_iter().flat_map(Receipt::ledger_events).flat_map(|event| event.accounts()));
+        match (parties.iter().any(sees), is_batch) {
+            (false, _) => Sight::Nothing,
+            (true, true) => Sight::OwnPart,
+            (true, false) => Sight::Whole,
+        }
+    }
+
+    /// Returns a receipt with only the balance changes of the caller's accounts.
+    pub fn own_part(&self, receipt: &Receipt) -> Receipt {
+        let is_own = |event: &&Event| {
+            LedgerEvent::of(event)
+                .is_some_and(|event| event.accounts().iter().any(|id| self.accounts.contains(id)))
+        };
+        Receipt { fee: 0, events: receipt.events.iter().filter(is_own).cloned().collect(), ..*receipt }
+    }
+
+    /// Whether the caller may read, with a proof, the value at a state key.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`StateError`] if the state cannot be read.
+    pub fn may_prove(&self, key: &Key, state: Reader<'_>) -> Result<bool, StateError> {
+        let mut prefixes =
+            self.accounts.iter().map(|account| account.0).chain([asset_key(AssetId(0)), council().0]);
+        if self.is_auditor || prefixes.any(|prefix| prefix.first_chunk::<16>() == key.first_chunk()) {
+            return Ok(true);
+        }
+        for module in Modules::ALL {
+            if module.public_tables.iter().any(|table| table.contains(key))
+                || (module.readers)(key, state)?.into_iter().any(|audience| self.may_see(audience))
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}
+
+/// Returns who may list the changes of an asset's supply: its merchant, or else its issuer.
+///
+/// # Errors
+///
+/// Returns [`StateError`] if the state cannot be read.
+pub fn audience_of_supply(asset: AssetId, state: Reader<'_>) -> Result<Audience, StateError> {
+    let declared = Modules::ALL.iter().find_map(|module| (module.owner_of)(asset, state).transpose());
+    let owner = declared.transpose()?.or(state.asset(asset)?.map(|asset| asset.issuer));
+    Ok(owner.map_or(Audience::Auditors, Audience::Account))
+}
+
+fn visibility(Unsigned { sender, body, .. }: &Unsigned) -> Visibility {
+    let audience = if *sender == council() { Audience::Governance } else { Audience::Auditors };
+    action(body).and_then(|action| action.visibility()).unwrap_or(Visibility { audience, is_batch: false })
+}

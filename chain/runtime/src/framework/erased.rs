@@ -1,0 +1,151 @@
+//! A [`Module`] without its types, so that all modules fit in one list. Its functions take encoded actions and JSON.
+
+use schemars::SchemaGenerator;
+use serde_json::{Value, json};
+use wmall_ledger::{BadGenesis, Genesis, Launch, Unsigned};
+use wmall_proofs::Binding;
+
+use super::module::{Decree, QueryError};
+use super::prelude::*;
+use super::proof::Claim;
+
+type Read<T> = Result<T, StateError>;
+
+/// The items of a [`Module`], under the same names.
+#[expect(clippy::type_complexity, reason = "the fields are function signatures")]
+pub(crate) struct AnyModule {
+    pub(crate) number: u16,
+    pub(crate) name: &'static str,
+    pub(crate) since: u16,
+    pub(crate) errors: &'static [ResultCode],
+    pub(crate) parameters: &'static [ModuleParameter],
+    pub(crate) has_topics: bool,
+    pub(crate) has_decisions: bool,
+    pub(crate) enacts_proposals: bool,
+    pub(crate) due_is_batch: bool,
+    pub(crate) public_tables: &'static [&'static dyn AnyTable],
+    pub(crate) action: fn(&[u8], u16) -> Result<Box<dyn Action>, Code>,
+    pub(crate) action_json: fn(&[u8]) -> Option<Value>,
+    pub(crate) run: fn(&[u8], &mut Context<'_, '_>) -> Outcome,
+    pub(crate) run_due: fn(&[u8], &mut Context<'_, '_>) -> Outcome,
+    pub(crate) serve: fn(u16, &[u8], &mut Context<'_, '_>) -> Outcome,
+    pub(crate) launch: fn(Value, &Genesis, &mut Launch<'_>) -> Result<(), BadGenesis>,
+    pub(crate) query: fn(Value, Reader<'_>) -> Result<Value, QueryError>,
+    pub(crate) audience: fn(&Value) -> Option<Audience>,
+    pub(crate) broken_invariant: fn(Reader<'_>) -> Read<Option<String>>,
+    pub(crate) is_duty: fn(&Unsigned) -> bool,
+    pub(crate) overrule_council: fn(&Context<'_, '_>) -> Option<Failure>,
+    pub(crate) readers: fn(&Key, Reader<'_>) -> Read<Vec<Audience>>,
+    pub(crate) owner_of: fn(AssetId, Reader<'_>) -> Read<Option<AccountId>>,
+    pub(crate) first_use: fn(&Receipt) -> Option<TransactionId>,
+    pub(crate) named: fn(&[u8]) -> Vec<AccountId>,
+    pub(crate) claim: fn(&[u8], &[u8; 32], Binding) -> Option<Claim>,
+    pub(crate) with_proof: fn(&[u8], Vec<u8>) -> Option<Vec<u8>>,
+    pub(crate) event_json: fn(&[u8]) -> Option<Value>,
+    pub(crate) describe_event: fn(&[u8]) -> Option<Message>,
+    pub(crate) schemas: fn(&mut SchemaGenerator) -> Value,
+    #[cfg(test)]
+    pub(crate) act_variants: fn() -> u32,
+    #[cfg(test)]
+    pub(crate) due_variants: fn() -> u32,
+}
+
+/// Returns the number of variants of an enum, which its decoder reports for an unknown variant, or 1 for another type.
+#[cfg(test)]
+fn variants<T: Decode<()>>() -> u32 {
+    use bincode::error::{AllowedEnumVariants, DecodeError};
+    match bincode::decode_from_slice::<T, _>(&[u8::MAX; 4], bincode::config::legacy()) {
+        Err(DecodeError::EmptyEnum { .. }) => 0,
+        Err(DecodeError::UnexpectedVariant { allowed: AllowedEnumVariants::Range { max, .. }, .. }) => {
+            max + 1
+        }
+        Err(DecodeError::UnexpectedVariant { .. }) => panic!("actions must not have explicit discriminants"),
+        _ => 1,
+    }
+}
+
+/// Decodes an action. One of a later protocol gets the result that it got from the releases that did not know it.
+fn act_of<M: Module>(payload: &[u8], protocol: u16) -> Result<M::Act, Code> {
+    if M::SINCE > protocol {
+        return Err(Code::UnknownModule);
+    }
+    decode(payload).ok().filter(|act: &M::Act| act.since() <= protocol).ok_or(Code::Malformed)
+}
+
+impl AnyModule {
+    pub(crate) const fn of<M: Module>() -> Self {
+        Self {
+            number: M::NUMBER,
+            name: M::NAME,
+            since: M::SINCE,
+            errors: M::ERRORS,
+            parameters: M::PARAMETERS,
+            has_topics: M::HAS_TOPICS,
+            has_decisions: M::HAS_DECISIONS,
+            enacts_proposals: M::ENACTS_PROPOSALS,
+            due_is_batch: M::DUE_IS_BATCH,
+            public_tables: M::PUBLIC_TABLES,
+            action: |payload, protocol| Ok(Box::new(act_of::<M>(payload, protocol)?)),
+            action_json: |payload| serde_json::to_value(decode::<M::Act>(payload).ok()?).ok(),
+            run: |payload, context| M::run(act_of::<M>(payload, context.protocol())?, context),
+            run_due: |payload, context| M::run_due(decoded(payload)?, context),
+            serve: M::serve,
+            launch: |section, genesis, launch| {
+                let section = serde_json::from_value(section);
+                M::launch(section.map_err(|error| BadGenesis::Section(error.to_string()))?, genesis, launch)
+            },
+            query: |query, state| {
+                let query =
+                    M::Query::deserialize(query).map_err(|error| QueryError::Invalid(error.to_string()))?;
+                Ok(json!(query.run(state)?))
+            },
+            audience: |query| Some(M::Query::deserialize(query).ok()?.audience()),
+            broken_invariant: M::broken_invariant,
+            is_duty: M::is_duty,
+            overrule_council: M::overrule_council,
+            readers: M::readers,
+            owner_of: M::owner_of,
+            first_use: M::first_use,
+            named: |payload| decode(payload).map(M::Act::named).unwrap_or_default(),
+            claim: |payload, chain, binding| {
+                M::Act::claim(M::HAS_PROOFS.then(|| decode(payload).ok())??, chain, binding)
+            },
+            with_proof: |payload, proof| {
+                let mut act: M::Act = decode(payload).ok()?;
+                *act.proof()? = proof;
+                Some(encode(&act))
+            },
+            event_json: |data| serde_json::to_value(decode::<M::Event>(data).ok()?).ok(),
+            describe_event: |data| M::describe_event(decode(data).ok()?),
+            schemas: |all| {
+                json!({
+                    "number": M::NUMBER,
+                    "since": M::SINCE,
+                    "action": all.subschema_for::<M::Act>(),
+                    "event": all.subschema_for::<M::Event>(),
+                    "query": all.subschema_for::<M::Query>(),
+                    "response": all.subschema_for::<<M::Query as ModuleQuery>::Response>(),
+                    "genesis": all.subschema_for::<M::Section>(),
+                })
+            },
+            #[cfg(test)]
+            act_variants: variants::<M::Act>,
+            #[cfg(test)]
+            due_variants: variants::<M::Due>,
+        }
+    }
+
+    pub(super) fn serve_decree(&self, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
+        match decoded(request)? {
+            // No proposal carries a verified proof.
+            Decree::Enact(payload) if (self.claim)(&payload, &[0; 32], [0; 32]).is_some() => {
+                Err(Fault::BadProof.into())
+            }
+            Decree::Enact(payload) => (self.run)(&payload, context),
+            Decree::Check(electorate, payload) => {
+                let is_right = (self.action)(&payload, context.protocol())?.electorate() == Some(electorate);
+                require(context, is_right, "a measure cannot be proposed, or is for the other electorate")
+            }
+        }
+    }
+}

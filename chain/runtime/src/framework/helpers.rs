@@ -1,0 +1,130 @@
+//! Checks, arithmetic and table access that modules share.
+
+use std::ops::RangeInclusive;
+
+use bincode::{Decode, Encode};
+use wmall_ledger::{
+    AccountId, AssetId, Body, Context, ModuleParameter, Position, Reader, StateError, Table, decode, encode,
+};
+
+use super::error::{Code, Failure, Outcome};
+
+/// The whole, in basis points.
+pub const BPS: u64 = 10_000;
+pub(crate) const DAY_S: u64 = 86_400;
+pub(crate) const DAY_MS: u64 = 86_400_000;
+/// Maximum number of items in the response to a query.
+pub(crate) const PAGE: usize = 256;
+pub(crate) const AMOUNT_RULE: &str = "the amount must be at least 1 unit";
+
+pub(crate) fn body(module: u16, action: &impl Encode) -> Body {
+    Body { module, payload: encode(action) }
+}
+
+/// Decodes a body if it is an action of this module.
+pub(crate) fn act_in<T: Decode<()>>(module: u16, body: &Body) -> Option<T> {
+    (body.module == module).then(|| decode(&body.payload).ok())?
+}
+
+pub(crate) fn emit(context: &mut Context<'_, '_>, topic: &str, event: &impl Encode) {
+    context.emit(topic.into(), encode(event));
+}
+
+/// Sends a request to another module; see `Module::serve`.
+pub(crate) fn call(context: &mut Context<'_, '_>, module: u16, request: &impl Encode) -> Outcome {
+    context.call(&body(module, request)).map_err(Failure::of)
+}
+
+/// Decodes a request or a scheduled action.
+pub(crate) fn decoded<T: Decode<()>>(payload: &[u8]) -> Outcome<T> {
+    decode(payload).map_err(|_| Code::Malformed.into())
+}
+
+/// Fails with [`Code::OutOfBounds`] and the reason `rule`, unless the rule `holds`.
+pub(crate) fn require(context: &mut Context<'_, '_>, holds: bool, rule: &str) -> Outcome {
+    if holds { Ok(()) } else { Err(context.reject(Code::OutOfBounds, rule).into()) }
+}
+
+/// Whether `text` has 1 to `max` bytes, and no control characters.
+pub(crate) fn is_text(text: &str, max: usize) -> bool {
+    (1..=max).contains(&text.len()) && !text.contains(char::is_control)
+}
+
+/// Returns all entries of an ordered table. Only invariants and tables of bounded size may use this.
+pub(crate) fn all<V: Encode + Decode<()>>(
+    state: Reader<'_>,
+    table: &Table<Position, V>,
+) -> Result<Vec<V>, StateError> {
+    page(state, table, 0..=u128::MAX, usize::MAX)
+}
+
+/// Returns the first `max` values of an ordered table within `range`.
+pub(crate) fn page<V: Encode + Decode<()>>(
+    state: Reader<'_>,
+    table: &Table<Position, V>,
+    range: RangeInclusive<u128>,
+    max: usize,
+) -> Result<Vec<V>, StateError> {
+    Ok(state.scan(table, range, max)?.into_iter().map(|(_, value)| value).collect())
+}
+
+/// Returns the time that lies a parameter's number of seconds after the current block.
+pub(crate) fn after(context: &Context<'_, '_>, seconds: &ModuleParameter) -> u64 {
+    context.time.plus(context.parameter(seconds).saturating_mul(1000)).0
+}
+
+pub(crate) fn add(one: u64, other: u64) -> Outcome<u64> {
+    one.checked_add(other).ok_or(Code::Overflow.into())
+}
+
+pub(crate) fn sum(all: impl IntoIterator<Item = u64>) -> u128 {
+    all.into_iter().fold(0, |sum, units| sum.saturating_add(units.into()))
+}
+
+pub(crate) fn balance(state: Reader<'_>, account: &AccountId, asset: AssetId) -> Result<u128, StateError> {
+    Ok(state.holding(account, asset)?.map_or(0, |held| held.balance.into()))
+}
+
+/// Returns the position of an item within a group, such as a merchant's staff. Only 96 bits of `item` count.
+pub(crate) fn position(group: u32, item: u128) -> Position {
+    Position(u128::from(group) << 96 | item & u128::MAX >> 32)
+}
+
+/// Returns the positions of a group's items, starting at `item`.
+pub(crate) fn positions(group: u32, item: u64) -> std::ops::RangeInclusive<u128> {
+    position(group, item.into()).0..=position(group, u128::MAX).0
+}
+
+/// Returns the group of a [`position`].
+pub(crate) fn group_of(at: Position) -> Position {
+    Position(at.0 >> 96)
+}
+
+/// Adds `units` to a day's total, which restarts each UTC day. Returns false if that exceeds `limit`.
+pub(crate) fn count_today(day: &mut u64, used: &mut u64, now_ms: u64, units: u64, limit: u64) -> bool {
+    if *day != now_ms / DAY_MS {
+        (*day, *used) = (now_ms / DAY_MS, 0);
+    }
+    used.checked_add(units).filter(|total| *total <= limit).map(|total| *used = total).is_some()
+}
+
+/// Returns `units × part ÷ whole`, rounded down, or 0 if `whole` is 0. `part` must not exceed `whole`.
+pub(crate) fn portion(units: u64, part: u64, whole: u64) -> u64 {
+    u128::from(units).saturating_mul(part.into()).checked_div(whole.into()).unwrap_or(0) as u64
+}
+
+/// Returns the share of `units` that a parameter in basis points sets, rounded down.
+pub(crate) fn share(context: &Context<'_, '_>, units: u64, bps: &ModuleParameter) -> u64 {
+    portion(units, context.parameter(bps), BPS)
+}
+
+/// Like [`Context::transfer`], but does nothing for 0 units.
+pub(crate) fn pay(
+    context: &mut Context<'_, '_>,
+    from: &AccountId,
+    to: &AccountId,
+    asset: AssetId,
+    units: u64,
+) -> Outcome {
+    if units > 0 { Ok(context.transfer((from, to), asset, units)?) } else { Ok(()) }
+}

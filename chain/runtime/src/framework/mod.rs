@@ -1,0 +1,13 @@
+//! The interface that modules implement, and everything that follows from it. Nothing here imports a module.
+
+pub(crate) mod access;
+pub(crate) mod audience;
+pub(crate) mod description;
+pub(crate) mod erased;
+pub(crate) mod error;
+pub(crate) mod helpers;
+pub(crate) mod module;
+pub(crate) mod prelude;
+pub(crate) mod proof;
+pub(crate) mod registry;
+pub(crate) mod views;

@@ -1,0 +1,260 @@
+//! The interface that a module implements. Dispatch, admission, JSON and the OpenRPC document follow from it.
+
+use bincode::{Decode, Encode};
+use schemars::JsonSchema;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use wmall_ledger::{
+    AccountId, AssetId, BadGenesis, Context, Fault, Genesis, Key, Launch, ModuleParameter, Reader, Receipt,
+    StateError, Table, TableKey, TransactionId, Unsigned,
+};
+use wmall_proofs::Binding;
+
+use super::audience::{Audience, Visibility};
+use super::description::{Description, Message};
+use super::error::{Code, Failure, Outcome, ResultCode};
+use super::proof::Claim;
+
+/// A module that executes one family of transactions.
+pub(crate) trait Module: Sync {
+    /// The module's number in transaction bodies, and its name in JSON. Neither may ever change.
+    const NUMBER: u16;
+    const NAME: &'static str;
+    /// The first protocol version that has the module.
+    const SINCE: u16;
+    /// The module's own result codes, from 100 times its number on.
+    const ERRORS: &'static [ResultCode] = &[];
+    const PARAMETERS: &'static [ModuleParameter] = &[];
+    /// Whether the history of a topic lists the module's events. Such topics share one name space with records.
+    const HAS_TOPICS: bool = false;
+    /// Whether [`Action::claim`] can return a claim.
+    const HAS_PROOFS: bool = false;
+    /// Whether the module has actions for the council.
+    const HAS_DECISIONS: bool = false;
+    /// Whether the module's requests to other modules are [`Decree`]s.
+    const ENACTS_PROPOSALS: bool = false;
+    /// Whether a scheduled action can pay accounts that must not see each other.
+    const DUE_IS_BATCH: bool = true;
+    /// The tables whose entries anyone may read with a proof.
+    const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[];
+
+    /// The actions that the module accepts. New variants go at the end.
+    type Act: Action + Encode + Decode<()> + Serialize + JsonSchema;
+    /// The actions that the module schedules. New variants go at the end.
+    type Due: Decode<()>;
+    /// The data of the module's events.
+    type Event: Encode + Decode<()> + Serialize + JsonSchema;
+    type Query: ModuleQuery;
+    /// The module's section in `chain.toml`, without its parameters.
+    type Section: DeserializeOwned + JsonSchema;
+
+    /// Executes an action.
+    fn run(act: Self::Act, context: &mut Context<'_, '_>) -> Outcome;
+
+    /// Runs an action that the module scheduled earlier.
+    fn run_due(_: Self::Due, _: &mut Context<'_, '_>) -> Outcome {
+        Err(Code::Malformed.into())
+    }
+
+    /// Serves a request that the module `caller` has sent with `call`. It must check that the caller may send it.
+    fn serve(_caller: u16, _request: &[u8], _: &mut Context<'_, '_>) -> Outcome {
+        Err(Fault::Forbidden.into())
+    }
+
+    /// Adds the module's part to the first state. This does not run on an upgraded chain, so the module must also
+    /// work without it.
+    fn launch(_: Self::Section, _: &Genesis, _: &mut Launch<'_>) -> Result<(), BadGenesis> {
+        Ok(())
+    }
+
+    /// Returns a description of the first of the module's invariants that does not hold.
+    fn broken_invariant(_: Reader<'_>) -> Result<Option<String>, StateError> {
+        Ok(None)
+    }
+
+    /// Whether this is a system transaction; see [`wmall_ledger::Runtime::is_duty`].
+    fn is_duty(unsigned: &Unsigned) -> bool {
+        Self::HAS_DECISIONS && unsigned.sender == wmall_ledger::council()
+    }
+
+    /// Returns the failure for each [power](Action::is_power) that the council uses, if this module has taken them over.
+    fn overrule_council(_: &Context<'_, '_>) -> Option<Failure> {
+        None
+    }
+
+    /// Returns who besides auditors may read a state key, if it lies in one of the module's other tables.
+    fn readers(_: &Key, _: Reader<'_>) -> Result<Vec<Audience>, StateError> {
+        Ok(Vec::new())
+    }
+
+    /// Returns the account for which the module issues an asset.
+    fn owner_of(_: AssetId, _: Reader<'_>) -> Result<Option<AccountId>, StateError> {
+        Ok(None)
+    }
+
+    /// Returns the transaction that first used the reference, if the receipt is that of a retry without an effect.
+    fn first_use(_: &Receipt) -> Option<TransactionId> {
+        None
+    }
+
+    /// Describes an event. Without a description, its name is shown.
+    fn describe_event(_: Self::Event) -> Option<Message> {
+        None
+    }
+}
+
+/// What can be said about an action without the state.
+pub(crate) trait Action: 'static {
+    /// Describes the action. `done` is its receipt, if it has succeeded.
+    fn describe(&self, done: Option<&Receipt>) -> Description;
+
+    /// Returns the text of the JSON fields `act` and `summary`. The modules of protocol 1 keep their first wording,
+    /// because programs of that release have no other view of an action.
+    fn summary(&self) -> String {
+        self.describe(None).in_tense(false).render(&mut |_| None)
+    }
+
+    /// Returns who may see the action. By default that is auditors, and for a decision also the council and arbiters.
+    fn visibility(&self) -> Option<Visibility> {
+        None
+    }
+
+    /// Returns an account besides the sender that the action debits, and that must therefore sign.
+    fn cosigner(&self) -> Option<AccountId> {
+        None
+    }
+
+    /// Returns the first protocol version that has this action, if it is newer than its module.
+    fn since(&self) -> u16 {
+        0
+    }
+
+    /// Returns the accounts that an action involves, other than the sender.
+    fn named(self) -> Vec<AccountId>
+    where
+        Self: Sized,
+    {
+        Vec::new()
+    }
+
+    /// Returns how many units of an asset the action can take from its sender.
+    fn outgoing(&self, _: AssetId) -> u64 {
+        0
+    }
+
+    /// Whether a restricted chain skips the action unless it comes with a fee or a permit.
+    fn needs_permit(&self) -> bool {
+        false
+    }
+
+    /// Whether the action continues something that was already paid for or permitted. A restricted chain lets it add
+    /// state, so the module must bound how often it can succeed.
+    fn is_follow_up(&self) -> bool {
+        false
+    }
+
+    /// Returns the action's zero-knowledge proof, if it has one.
+    fn proof(&mut self) -> Option<&mut Vec<u8>> {
+        None
+    }
+
+    /// Returns what the proof claims on this chain. The ledger verifies it before [`Module::run`], without the state, so
+    /// that function must compare the claim's inputs with the state.
+    fn claim(self, _chain: &[u8; 32], _: Binding) -> Option<Claim>
+    where
+        Self: Sized,
+    {
+        None
+    }
+
+    /// Returns who decides on this action of the council in a proposal, or `None` if it cannot be proposed.
+    fn electorate(&self) -> Option<Electorate> {
+        None
+    }
+
+    /// Whether the council loses this action when it hands over its powers.
+    fn is_power(&self) -> bool {
+        self.electorate().is_some()
+    }
+}
+
+/// A module's read-only queries.
+pub(crate) trait ModuleQuery: DeserializeOwned + JsonSchema {
+    type Response: Serialize + JsonSchema;
+
+    /// Returns who may run the query.
+    fn audience(&self) -> Audience;
+
+    /// Responds to the query. The work must be bounded.
+    fn run(self, state: Reader<'_>) -> Result<Self::Response, StateError>;
+}
+
+/// A [`Table`] with any keys and values.
+pub(crate) trait AnyTable {
+    fn contains(&self, key: &Key) -> bool;
+}
+
+impl<K: TableKey, V: Encode + Decode<()>> AnyTable for Table<K, V> {
+    fn contains(&self, key: &Key) -> bool {
+        Table::contains(self, key)
+    }
+}
+
+/// Who decides on a proposal.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Electorate {
+    /// Two thirds of the seats: a protocol matter.
+    Seats,
+    /// A majority of the voting weight, with a quorum: a community proposal.
+    Weight,
+}
+
+/// A request about a proposal's measure, which every module serves.
+#[derive(Encode, Decode)]
+pub(crate) enum Decree {
+    /// Fails unless the payload is an action that this electorate decides on.
+    Check(Electorate, Vec<u8>),
+    /// Executes the action. The sender is the council.
+    Enact(Vec<u8>),
+}
+
+/// The modules' sections of a genesis, by module name.
+pub type Sections = std::collections::BTreeMap<String, serde_json::Map<String, Value>>;
+
+/// The scheduled action of a module that has none.
+#[derive(Decode)]
+pub(crate) enum NoDue {}
+
+/// The query of a module that has none.
+#[derive(Deserialize, JsonSchema)]
+pub(crate) enum NoQuery {}
+
+impl ModuleQuery for NoQuery {
+    type Response = ();
+
+    fn audience(&self) -> Audience {
+        match *self {}
+    }
+
+    fn run(self, _: Reader<'_>) -> Result<(), StateError> {
+        match self {}
+    }
+}
+
+/// The genesis section of a module that has none.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct NoSection {}
+
+/// Why a query failed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum QueryError {
+    /// The module or the query is unknown, or an argument is invalid.
+    #[error("invalid query: {0}")]
+    Invalid(String),
+    /// The state cannot be read.
+    #[error(transparent)]
+    State(#[from] StateError),
+}

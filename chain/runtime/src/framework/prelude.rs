@@ -1,0 +1,19 @@
+//! What nearly every file of a module uses.
+
+pub(crate) use bincode::{Decode, Encode};
+pub(crate) use schemars::JsonSchema;
+pub(crate) use serde::{Deserialize, Serialize};
+pub(crate) use wmall_ledger::json::{Base64, Decimal, Hexadecimal, MaybeDecimal};
+pub(crate) use wmall_ledger::{
+    AccountId, AssetId, Body, Context, Fault, Key, ModuleParameter, Position, Reader, Receipt, StateError,
+    Table, TransactionId, decode, encode, pot,
+};
+pub(crate) use wmall_rbft::{PublicKey, Time};
+
+pub(crate) use super::audience::{Audience, Visibility};
+pub(crate) use super::description::{Description, Message, Part, amount, message, points_of, say};
+pub(crate) use super::error::{Code, Failure, Outcome, ResultCode, errors};
+pub(crate) use super::helpers::*;
+pub(crate) use super::module::{
+    Action, AnyTable, Electorate, Module, ModuleQuery, NoDue, NoQuery, NoSection,
+};

@@ -1,0 +1,211 @@
+//! Dispatches execution, the genesis and queries to the modules.
+
+use std::sync::LazyLock;
+
+use serde_json::{Value, json};
+use wmall_ledger::{
+    BadGenesis, Body, Context, FirstUpgrade, Genesis, Launch, ModuleParameter, RESTRICTED, Reader, Runtime,
+    State, StateError, Transaction, Unsigned, Writes,
+};
+use wmall_proofs::{Binding, ProofError};
+
+use super::audience::Audience;
+use super::erased::AnyModule;
+use super::error::{Code, Failure, Outcome};
+use super::module::{Action, QueryError, Sections};
+use super::proof;
+
+/// The list of modules. They provide it, so that the framework imports none of them.
+pub(crate) trait Registry {
+    const ALL: &[AnyModule];
+}
+
+pub(crate) fn find(number: u16) -> Result<&'static AnyModule, Code> {
+    Modules::ALL.iter().find(|module| module.number == number).ok_or(Code::UnknownModule)
+}
+
+/// Decodes the action in a body, of whichever protocol version.
+pub(super) fn action(body: &Body) -> Option<Box<dyn Action>> {
+    (find(body.module).ok()?.action)(&body.payload, u16::MAX).ok()
+}
+
+/// Runs a module's function, and hands the details of its failure to the ledger.
+fn dispatch(
+    module: u16,
+    context: &mut Context<'_, '_>,
+    run: impl FnOnce(&AnyModule, &mut Context<'_, '_>) -> Outcome,
+) -> Result<(), u16> {
+    let outcome = run(find(module).map_err(|code| code as u16)?, context);
+    outcome.map_err(|Failure { code, details }| {
+        if let Some(details) = details {
+            context.attach_details(json!(details).to_string().into(), details.render(&mut |_| None));
+        }
+        code
+    })
+}
+
+/// The runtime with all modules of this release.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Modules;
+
+impl Runtime for Modules {
+    fn run(&self, transaction: &Transaction, context: &mut Context<'_, '_>) -> Result<(), u16> {
+        let body = &transaction.unsigned.body;
+        dispatch(body.module, context, |module, context| {
+            let overruled = match context.sender == wmall_ledger::council() {
+                true => Self::ALL.iter().find_map(|module| (module.overrule_council)(context)),
+                false => None,
+            };
+            // The action runs first, so that a simulation reports the flaws of a decision that will be proposed.
+            (module.run)(&body.payload, context)?;
+            overruled.filter(|_| action(body).is_some_and(|action| action.is_power())).map_or(Ok(()), Err)
+        })
+    }
+
+    fn run_due(&self, act: &Body, context: &mut Context<'_, '_>) -> Result<(), u16> {
+        dispatch(act.module, context, |module, context| (module.run_due)(&act.payload, context))
+    }
+
+    fn serve(&self, caller: u16, request: &Body, context: &mut Context<'_, '_>) -> Result<(), u16> {
+        dispatch(request.module, context, |module, context| match find(caller) {
+            Ok(caller) if caller.enacts_proposals => module.serve_decree(&request.payload, context),
+            _ => (module.serve)(caller, &request.payload, context),
+        })
+    }
+
+    fn is_duty(&self, unsigned: &Unsigned) -> bool {
+        find(unsigned.body.module).is_ok_and(|module| (module.is_duty)(unsigned))
+    }
+
+    fn since(&self, module: u16) -> u16 {
+        find(module).map_or(u16::MAX, |module| module.since)
+    }
+
+    fn needs_permit(&self, body: &Body) -> bool {
+        action(body).is_some_and(|action| action.needs_permit())
+    }
+
+    fn is_follow_up(&self, body: &Body) -> bool {
+        action(body).is_some_and(|action| action.is_follow_up())
+    }
+
+    fn proof_weight(&self, body: &Body) -> u32 {
+        let claim =
+            find(body.module).ok().and_then(|module| (module.claim)(&body.payload, &[0; 32], [0; 32]));
+        claim.map_or(0, |claim| claim.weight())
+    }
+
+    fn verify_proofs(&self, all: &[&Unsigned]) -> Vec<bool> {
+        let claim = |unsigned: &&Unsigned| {
+            (find(unsigned.body.module).ok()?.claim)(
+                &unsigned.body.payload,
+                &unsigned.chain,
+                binding(unsigned)?,
+            )
+        };
+        proof::verify(all.iter().map(claim))
+    }
+
+    fn parameters(&self) -> &[ModuleParameter] {
+        static ALL: LazyLock<Vec<ModuleParameter>> = LazyLock::new(|| {
+            let of_modules = Modules::ALL.iter().flat_map(|module| module.parameters);
+            [RESTRICTED].into_iter().chain(of_modules.copied()).collect()
+        });
+        &ALL
+    }
+}
+
+fn with_proof(unsigned: &Unsigned, proof: Vec<u8>) -> Option<Unsigned> {
+    let module = unsigned.body.module;
+    let payload = &unsigned.body.payload;
+    let body = Body { module, payload: (find(module).ok()?.with_proof)(payload, proof)? };
+    Some(Unsigned { body, ..*unsigned })
+}
+
+/// Returns the id that a transaction has with an empty proof. It covers the chain id and every other field.
+fn binding(unsigned: &Unsigned) -> Option<Binding> {
+    Some(with_proof(unsigned, Vec::new())?.id().0)
+}
+
+/// Replaces the placeholder of a transaction's proof with the result of `prove`. Do this last before signing: any
+/// later change invalidates the proof. A transaction without a proof stays as it is.
+///
+/// # Errors
+///
+/// Returns the error of `prove`.
+pub fn add_proof(
+    unsigned: &mut Unsigned,
+    prove: impl FnOnce(&Binding) -> Result<Vec<u8>, ProofError>,
+) -> Result<(), ProofError> {
+    let proof = binding(unsigned).as_ref().map(prove).transpose()?;
+    if let Some(proven) = proof.and_then(|proof| with_proof(unsigned, proof)) {
+        *unsigned = proven;
+    }
+    Ok(())
+}
+
+/// Returns the writes that turn `before` into a chain's first state. `before` is empty, or the last state of the
+/// predecessor.
+///
+/// # Errors
+///
+/// Returns [`BadGenesis`] if the genesis or a section is invalid.
+pub fn launch(genesis: &Genesis, sections: &Sections, before: &dyn State) -> Result<Writes, BadGenesis> {
+    let upgrade = FirstUpgrade::find(genesis, sections.keys());
+    let mut launch = Launch::with_upgrade(genesis, upgrade, before, Modules.parameters())?;
+    let protocol = launch.protocol();
+    let mut sections = sections.clone();
+    for parameter in Modules.parameters() {
+        let value =
+            parameter.name.split_once('.').and_then(|(module, name)| sections.get_mut(module)?.remove(name));
+        if let Some(value) = value {
+            let not_a_number = || BadGenesis::Section(format!("{} must be a whole number", parameter.name));
+            launch.set(parameter.name, value.as_u64().ok_or_else(not_a_number)?)?;
+        }
+    }
+    sections.retain(|_, section| !section.is_empty());
+    // Protocol 1 has no sections.
+    for module in Modules::ALL.iter().filter(|module| module.since.max(2) <= protocol) {
+        let name = module.name;
+        let section = Value::Object(sections.remove(name).unwrap_or_default());
+        (module.launch)(section, genesis, &mut launch)
+            .map_err(|error| BadGenesis::Section(format!("[modules.{name}]: {error}")))?;
+    }
+    match sections.pop_first() {
+        Some((name, section)) => Err(BadGenesis::Section(format!(
+            "protocol {protocol} does not know {:?} under [modules.{name}]",
+            Vec::from_iter(section.keys())
+        ))),
+        None => launch.finish(),
+    }
+}
+
+/// Runs a module's query, such as `{"asset": 0}` of the module `issuers`.
+///
+/// # Errors
+///
+/// Returns [`QueryError`] if the query is invalid or the state is unreadable.
+pub fn query(module: &str, query: Value, state: &dyn State) -> Result<Value, QueryError> {
+    let found = Modules::ALL.iter().find(|known| known.name == module);
+    (found.ok_or_else(|| QueryError::Invalid(format!("there is no module {module:?}")))?.query)(
+        query,
+        Reader(state),
+    )
+}
+
+/// Returns who may run a query, or `None` if the query is invalid.
+pub fn audience_of_query(module: &str, query: &Value) -> Option<Audience> {
+    (Modules::ALL.iter().find(|known| known.name == module)?.audience)(query)
+}
+
+/// Checks the invariants of all modules. This reads whole tables, so it is meant for tests and audits.
+///
+/// # Errors
+///
+/// Returns [`StateError`] with the first invariant that does not hold, or if the state is unreadable.
+pub fn check_invariants(state: &dyn State) -> Result<(), StateError> {
+    Modules::ALL.iter().try_for_each(|module| match (module.broken_invariant)(Reader(state))? {
+        Some(broken) => Err(StateError(format!("module {}: {broken}", module.name))),
+        None => Ok(()),
+    })
+}

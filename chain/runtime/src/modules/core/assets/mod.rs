@@ -1,0 +1,89 @@
+//! The assets module: creates assets, and issues, burns and transfers their units.
+
+mod action;
+
+use wmall_ledger::MAX_NAME;
+
+use self::action::AssetCreated;
+pub use self::action::{Act, MAX_AHEAD_MS, MAX_DECIMALS, MAX_OUTPUTS};
+use crate::modules::prelude::*;
+
+const SCHEDULED: &str = "scheduled";
+
+/// Returns the module account that holds the units of scheduled transfers until they are due.
+pub(crate) fn scheduled() -> AccountId {
+    pot(ASSETS_MODULE, SCHEDULED)
+}
+
+pub(crate) struct Assets;
+
+impl Module for Assets {
+    const NUMBER: u16 = ASSETS_MODULE;
+    const NAME: &'static str = "assets";
+    const SINCE: u16 = 1;
+    const HAS_TOPICS: bool = true;
+    const DUE_IS_BATCH: bool = false;
+
+    type Act = Act;
+    type Due = (AssetId, AccountId, u64);
+    type Event = AssetCreated;
+    type Query = NoQuery;
+    type Section = NoSection;
+
+    fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
+        let sender = context.sender;
+        match act {
+            Act::Transfer { asset, outputs } => {
+                let fine = (1..=MAX_OUTPUTS).contains(&outputs.len());
+                if !fine || outputs.iter().any(|(_, units)| *units == 0) {
+                    let reason = format!(
+                        "a transfer needs 1 to {MAX_OUTPUTS} recipients, each receiving at least 1 unit"
+                    );
+                    return Err(context.reject(Code::OutOfBounds, reason).into());
+                }
+                outputs.iter().try_for_each(|(to, units)| context.transfer((&sender, to), asset, *units))?;
+            }
+            Act::Create { name, decimals } => {
+                if !(1..=MAX_NAME).contains(&name.len()) || decimals > MAX_DECIMALS {
+                    return Err(Code::OutOfBounds.into());
+                }
+                let id = context.create_asset(name, decimals, sender).ok_or(Code::Overflow)?;
+                context.emit("asset-created".into(), encode(&AssetCreated { asset: id }));
+            }
+            Act::Issue { asset, to, units } => {
+                let known = context.asset(asset).ok_or(Code::UnknownAsset)?;
+                if known.issuer != sender {
+                    return Err(Code::NotIssuer.into());
+                }
+                if units == 0 {
+                    return Err(Code::OutOfBounds.into());
+                }
+                context.issue(&to, asset, units)?;
+            }
+            Act::Burn { asset, units } => {
+                if units == 0 {
+                    return Err(Code::OutOfBounds.into());
+                }
+                context.burn(&sender, asset, units)?;
+            }
+            Act::Schedule { asset, to, units, at_ms } => {
+                let ahead = at_ms.saturating_sub(context.time.0);
+                if units == 0 || !(1..=MAX_AHEAD_MS).contains(&ahead) {
+                    let reason =
+                        "a scheduled transfer needs at least 1 unit and a time within the next ten years";
+                    return Err(context.reject(Code::OutOfBounds, reason).into());
+                }
+                context.check_account(&to)?;
+                context.transfer((&sender, &scheduled()), asset, units)?;
+                context.schedule(Time(at_ms), encode(&(asset, to, units)));
+            }
+        }
+        Ok(())
+    }
+
+    fn run_due(due: Self::Due, context: &mut Context<'_, '_>) -> Outcome {
+        let (asset, to, units) = due;
+        let pot = context.pot(SCHEDULED);
+        Ok(context.transfer((&pot, &to), asset, units)?)
+    }
+}

@@ -1,0 +1,60 @@
+//! Executes the actions of the council module.
+
+use wmall_ledger::{council, show_key};
+use wmall_rbft::MAX_VALIDATORS;
+
+use super::action::{Ready, Support};
+use super::error::Error;
+use crate::modules::prelude::*;
+use crate::wmall::{faulty, is_handed_over};
+
+pub(super) fn upgrade(protocol: u16, support: &[Support], context: &mut Context<'_, '_>) -> Outcome {
+    // Until all validators are proven to know this action, the result must be that of a release that does not.
+    let current = context.protocol();
+    let fail = |failure: Failure| if current == 1 { Code::Malformed.into() } else { failure };
+    if context.sender != council() {
+        return Err(fail(Code::NotCouncil.into()));
+    }
+    if Some(protocol) != current.checked_add(1) {
+        let reason = format!("the chain runs protocol {current}, so it cannot activate protocol {protocol}");
+        return Err(context.reject(fail(Code::OutOfBounds.into()), reason));
+    }
+    // Two thirds of the seats decide on an upgrade, so a single one must not be able to block it.
+    let keys = context.seats().keys;
+    let mut tolerated = if is_handed_over(context) { faulty(keys.len()) } else { 0 };
+    for key in keys {
+        let announced = support.iter().find(|support| support.key == key);
+        if !announced.is_some_and(|support| support.covers(&context.chain, protocol)) {
+            if let Some(left) = tolerated.checked_sub(1) {
+                tolerated = left;
+                continue;
+            }
+            let reason = format!("validator {} has not announced protocol {protocol}", show_key(&key));
+            return Err(context.reject(fail(Error::UnsupportedProtocol.into()), reason));
+        }
+    }
+    Ok(context.upgrade()?)
+}
+
+pub(super) fn change_members(
+    keys: Vec<PublicKey>,
+    joining: &[Ready],
+    context: &mut Context<'_, '_>,
+) -> Outcome {
+    if keys.len() > MAX_VALIDATORS {
+        return Err(context
+            .reject(Code::OutOfBounds, format!("a chain has at most {MAX_VALIDATORS} validators"))
+            .into());
+    }
+    let seats = context.seats();
+    for key in keys.iter().filter(|key| !seats.keys.contains(key)) {
+        let ready = joining.iter().find(|ready| ready.key == *key).ok_or(Code::NotReady)?;
+        if !ready.is_valid(&context.chain, seats.epoch) {
+            return Err(Code::NotReady.into());
+        }
+        if !context.set_address(key, &ready.address) {
+            return Err(Code::OutOfBounds.into());
+        }
+    }
+    Ok(context.change_seats(keys)?)
+}

@@ -1,0 +1,69 @@
+//! The council module: sets the validators, parameters and protocol version of the next epoch, grants permits, and
+//! spends the collected fees.
+
+mod action;
+mod error;
+mod execute;
+mod query;
+
+use wmall_ledger::{BadGenesis, Genesis, Launch, council};
+
+pub use self::action::{Act, Ready, Support};
+use self::error::Error;
+use self::execute::{change_members, upgrade};
+use self::query::Query;
+use crate::modules::prelude::*;
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[schemars(rename = "CouncilSection")]
+pub(crate) struct Section {
+    /// Accounts that start with a permit.
+    #[serde(default)]
+    permits: Vec<AccountId>,
+}
+
+pub(crate) struct Council;
+
+impl Module for Council {
+    const NUMBER: u16 = COUNCIL_MODULE;
+    const NAME: &'static str = "council";
+    const SINCE: u16 = 1;
+    const HAS_DECISIONS: bool = true;
+    const ERRORS: &'static [ResultCode] = Error::ALL;
+
+    type Act = Act;
+    type Due = NoDue;
+    type Event = ();
+    type Query = Query;
+    type Section = Section;
+
+    /// Permits the accounts that the section lists, and those that the rest of the genesis names.
+    fn launch(section: Section, genesis: &Genesis, launch: &mut Launch<'_>) -> Result<(), BadGenesis> {
+        let members = genesis.council.keys.iter().map(AccountId::of);
+        let of_assets = genesis
+            .assets
+            .iter()
+            .flat_map(|asset| asset.balances.iter().map(|(holder, _)| *holder).chain([asset.issuer]));
+        section.permits.into_iter().chain(members).chain(of_assets).try_for_each(|account| {
+            launch.run(COUNCIL_MODULE, |context| {
+                context.set_permit(&account, true).map_err(|fault| fault.to_string())
+            })
+        })
+    }
+
+    fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
+        match act {
+            Act::Upgrade { protocol, support } => upgrade(protocol, &support, context),
+            _ if context.sender != council() => Err(Code::NotCouncil.into()),
+            Act::Membership { keys, joining } => change_members(keys, &joining, context),
+            Act::Parameters(next) => context.change_parameters(&next).map_err(|_| Code::OutOfBounds.into()),
+            Act::ModuleParameters(changes) => context
+                .change_module_parameters(changes)
+                .map_err(|why| context.reject(Code::OutOfBounds, why).into()),
+            Act::Permit { account, permitted } => Ok(context.set_permit(&account, permitted)?),
+            Act::SpendFees { units: 0, .. } => Err(Code::OutOfBounds.into()),
+            Act::SpendFees { asset, to, units } => Ok(context.spend_fees(&to, asset, units)?),
+        }
+    }
+}

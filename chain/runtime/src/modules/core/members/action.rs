@@ -1,0 +1,98 @@
+//! Actions of the members module, and their descriptions.
+
+use super::state::{Member, Right, Role, Status};
+use crate::modules::prelude::*;
+use crate::point::in_point;
+
+/// The module's name, which is the topic of its events.
+pub(super) const NAME: &str = "members";
+
+/// An action of the members module.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(rename = "MembersAction")]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "the variants' descriptions cover their fields")]
+pub enum Act {
+    /// The council admits a member, or replaces its details and makes it active. `deposit` is a merchant's first
+    /// requirement, in units of POINT.
+    Admit {
+        account: AccountId,
+        name: String,
+        roles: Vec<Role>,
+        #[serde(with = "Decimal")]
+        deposit: u64,
+    },
+    /// The council suspends, resumes or revokes a member.
+    SetStatus { account: AccountId, status: Status },
+    /// A merchant gives a right to a staff key, or changes it.
+    Delegate {
+        account: AccountId,
+        right: Right,
+        #[serde(with = "Decimal")]
+        daily_limit: u64,
+    },
+    /// A merchant removes a staff key.
+    Dismiss { account: AccountId },
+}
+
+impl Act {
+    /// Encodes the action as a transaction body.
+    pub fn body(&self) -> Body {
+        body(MEMBERS_MODULE, self)
+    }
+}
+
+#[derive(Encode, Decode, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(rename = "MembersEvent")]
+pub(crate) enum Event {
+    /// A member was admitted, or its status has changed.
+    Member(Member),
+    /// A staff key has this right from now on, or none.
+    Staff { merchant: AccountId, account: AccountId, right: Option<Right> },
+}
+
+impl Action for Act {
+    fn describe(&self, _: Option<&Receipt>) -> Description {
+        match self {
+            Self::Admit { name, roles, deposit, account } => {
+                let roles = Part::list(roles.iter().map(Part::term));
+                match deposit {
+                    0 => say!("[Admit|Admitted] {name} as {roles}", name, roles),
+                    _ => say!(
+                        "[Admit|Admitted] {name} as {roles}, with a deposit of {deposit}",
+                        name,
+                        roles,
+                        deposit = in_point(deposit)
+                    ),
+                }
+                .note("account", account)
+            }
+            Self::SetStatus { account, status } => {
+                say!("Set the status of {account} to {status}", account, status = Part::term(status))
+            }
+            Self::Delegate { account, right, .. } => {
+                say!("[Add|Added] {account} to the {right} staff", account, right = Part::term(right))
+            }
+            Self::Dismiss { account } => say!("[Remove|Removed] {account} from the staff", account),
+        }
+    }
+
+    fn named(self) -> Vec<AccountId> {
+        let (Self::Admit { account, .. }
+        | Self::SetStatus { account, .. }
+        | Self::Delegate { account, .. }
+        | Self::Dismiss { account }) = self;
+        vec![account]
+    }
+
+    fn since(&self) -> u16 {
+        let is_new = |role: &Role| matches!(role, Role::Holder | Role::Community);
+        if matches!(self, Self::Admit { roles, .. } if roles.iter().any(is_new)) { 3 } else { 2 }
+    }
+
+    fn electorate(&self) -> Option<Electorate> {
+        matches!(self, Self::Admit { .. } | Self::SetStatus { .. }).then_some(Electorate::Seats)
+    }
+}

@@ -1,0 +1,22 @@
+//! Result codes of the members module.
+
+use crate::modules::prelude::*;
+
+errors! {
+    pub(crate) enum Error;
+    NotMember = 800, "not_member",
+        "the account is not a member; staff must name their merchant",
+        "`wmall member ls` lists the members";
+    WrongRole = 801, "wrong_role",
+        "the member does not have the role that this action needs",
+        "ask the council to admit the member with that role (`wmall member admit`)";
+    MemberNotActive = 802, "member_not_active",
+        "the council has suspended or revoked the member",
+        "ask the council to reinstate the member";
+    NoRight = 803, "no_right",
+        "only the merchant, or its staff with the necessary right, may do this",
+        "sign with the merchant's key; `wmall member staff ls` shows the staff's rights";
+    DailyLimit = 804, "daily_limit" as "daily_limit",
+        "this exceeds the staff key's daily limit; the merchant can raise it",
+        "`wmall member staff ls` shows the limit and today's use";
+}

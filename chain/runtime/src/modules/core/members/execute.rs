@@ -1,0 +1,149 @@
+//! Executes the actions of the members module.
+
+use wmall_ledger::PERMITS;
+
+use super::action::{Event, NAME};
+use super::error::Error;
+use super::state::{
+    GRANTS, LAST_ID, MAX_MEMBER_NAME, MAX_STAFF, MEMBERS, Member, ROSTER, Right, Role, STAFF, Staff, Status,
+};
+use crate::modules::prelude::*;
+
+pub(crate) fn member(context: &Context<'_, '_>, account: &AccountId) -> Outcome<Member> {
+    context.get(&MEMBERS, account).ok_or(Error::NotMember.into())
+}
+
+/// Returns a member if it is active and has the role.
+pub(crate) fn active(context: &Context<'_, '_>, account: &AccountId, role: Role) -> Outcome<Member> {
+    member(context, account).and_then(|member| member.check(role).map(|()| member))
+}
+
+/// Returns a merchant of any status, if the sender is that merchant or its staff with `right`.
+pub(crate) fn authorize(context: &Context<'_, '_>, merchant: &AccountId, right: Right) -> Outcome<Member> {
+    let member = member(context, merchant)?;
+    let sender = context.sender;
+    let may = sender == *merchant || member.staff(context, &sender).is_some_and(|staff| staff.right == right);
+    if may { Ok(member) } else { Err(Error::NoRight.into()) }
+}
+
+/// Counts `units` against the sender's daily limit, unless the sender is the merchant itself.
+pub(crate) fn spend(context: &mut Context<'_, '_>, merchant: &AccountId, units: u64) -> Outcome {
+    if context.sender == *merchant || units == 0 {
+        return Ok(());
+    }
+    call(context, MEMBERS_MODULE, &(merchant, units))
+}
+
+fn grant_permit(context: &mut Context<'_, '_>, account: &AccountId) -> Outcome {
+    context.check_account(account)?;
+    let (count, had) =
+        context.get(&GRANTS, account).unwrap_or_else(|| (0, context.get(&PERMITS, account).is_some()));
+    context.put(&GRANTS, account, &(count.saturating_add(1), had));
+    Ok(context.set_permit(account, true)?)
+}
+
+fn release_permit(context: &mut Context<'_, '_>, account: &AccountId) -> Outcome {
+    match context.get(&GRANTS, account) {
+        Some((count @ 2.., had)) => context.put(&GRANTS, account, &(count.saturating_sub(1), had)),
+        Some((_, had)) => {
+            context.delete(&GRANTS, account);
+            if !had {
+                context.set_permit(account, false)?;
+            }
+        }
+        None => {}
+    }
+    Ok(())
+}
+
+fn save(context: &mut Context<'_, '_>, member: Member) {
+    context.put(&MEMBERS, &member.account, &member);
+    emit(context, NAME, &Event::Member(member));
+}
+
+pub(super) fn admit(context: &mut Context<'_, '_>, mut member: Member) -> Outcome {
+    require(
+        context,
+        is_text(&member.name, MAX_MEMBER_NAME),
+        "a member's name has 1 to 64 bytes, without control characters",
+    )?;
+    member.roles.sort_by_key(|role| *role as u8);
+    member.roles.dedup();
+    require(context, !member.roles.is_empty(), "a member needs a role")?;
+    let known = context.get(&MEMBERS, &member.account);
+    if known.as_ref().is_none_or(|known| known.status == Status::Revoked) {
+        grant_permit(context, &member.account)?;
+    }
+    if let Some(known) = known {
+        member.id = known.id;
+    } else {
+        member.id = context.get(&LAST_ID, &()).unwrap_or(0).checked_add(1).ok_or(Code::Overflow)?;
+        context.put(&LAST_ID, &(), &member.id);
+        context.put(&ROSTER, &Position(member.id.into()), &member.account);
+    }
+    save(context, member);
+    Ok(())
+}
+
+/// Returns the suspended and revoked members among the first 4,096, which one transaction can read.
+pub(crate) fn inactive(context: &Context<'_, '_>) -> Vec<AccountId> {
+    let count = context.get(&LAST_ID, &()).unwrap_or(0).min(4096);
+    let accounts =
+        context.scan(&ROSTER, 0..=count.into(), count as usize).into_iter().map(|(_, account)| account);
+    accounts
+        .filter(|account| member(context, account).is_ok_and(|member| member.status != Status::Active))
+        .collect()
+}
+
+pub(super) fn set_status(context: &mut Context<'_, '_>, member: Member, status: Status) -> Outcome {
+    if member.status == Status::Revoked {
+        return Err(context.reject(
+            Error::MemberNotActive.into(),
+            "the member is revoked; only a new admission changes that",
+        ));
+    }
+    if status == Status::Revoked {
+        for (_, staff) in context.scan(&STAFF, positions(member.id, 0), MAX_STAFF) {
+            dismiss(context, &member, staff.account)?;
+        }
+        release_permit(context, &member.account)?;
+    }
+    save(context, Member { status, ..member });
+    Ok(())
+}
+
+pub(super) fn delegate(
+    context: &mut Context<'_, '_>,
+    account: AccountId,
+    right: Right,
+    daily_limit: u64,
+) -> Outcome {
+    let merchant = active(context, &context.sender, Role::Merchant)?;
+    require(context, account != merchant.account, "a merchant cannot be its own staff")?;
+    let known = merchant.staff(context, &account);
+    if known.is_none() {
+        let count = context.scan(&STAFF, positions(merchant.id, 0), MAX_STAFF).len();
+        require(context, count < MAX_STAFF, "a merchant has at most 256 staff keys; remove one first")?;
+        grant_permit(context, &account)?;
+    }
+    let (day, used) =
+        known.filter(|known| known.right == right).map_or((0, 0), |known| (known.day, known.used));
+    context.put(
+        &STAFF,
+        &merchant.staff_position(&account),
+        &Staff { account, right, daily_limit, day, used },
+    );
+    emit(context, NAME, &Event::Staff { merchant: merchant.account, account, right: Some(right) });
+    Ok(())
+}
+
+pub(super) fn dismiss(context: &mut Context<'_, '_>, merchant: &Member, account: AccountId) -> Outcome {
+    require(
+        context,
+        merchant.staff(context, &account).is_some(),
+        "this account is not on the merchant's staff",
+    )?;
+    context.delete(&STAFF, &merchant.staff_position(&account));
+    emit(context, NAME, &Event::Staff { merchant: merchant.account, account, right: None });
+    release_permit(context, &account)
+}

@@ -1,0 +1,67 @@
+//! The members module: the council admits the businesses of the points protocol, and merchants delegate to staff.
+
+mod action;
+mod error;
+mod execute;
+mod query;
+mod state;
+
+use wmall_ledger::council;
+
+pub use self::action::Act;
+use self::action::{Event, NAME};
+pub(crate) use self::error::Error;
+pub(crate) use self::execute::{active, authorize, inactive, member, spend};
+use self::execute::{admit, delegate, dismiss, set_status};
+use self::query::Query;
+pub use self::query::{Offices, offices};
+pub(crate) use self::state::ROSTER;
+use self::state::STAFF;
+pub use self::state::{MAX_MEMBER_NAME, MAX_STAFF, MEMBERS, Member, Right, Role, Staff, Status};
+use crate::modules::prelude::*;
+
+pub(crate) struct Members;
+
+impl Module for Members {
+    const NUMBER: u16 = MEMBERS_MODULE;
+    const NAME: &'static str = NAME;
+    const SINCE: u16 = 2;
+    const HAS_DECISIONS: bool = true;
+    const ERRORS: &'static [ResultCode] = Error::ALL;
+    const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&MEMBERS];
+
+    type Act = Act;
+    type Due = NoDue;
+    type Event = Event;
+    type Query = Query;
+    type Section = NoSection;
+
+    fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
+        match act {
+            Act::Admit { .. } | Act::SetStatus { .. } if context.sender != council() => {
+                Err(Code::NotCouncil.into())
+            }
+            Act::Admit { account, name, roles, deposit } => {
+                admit(context, Member { account, id: 0, name, roles, status: Status::Active, deposit })
+            }
+            Act::SetStatus { account, status } => set_status(context, member(context, &account)?, status),
+            Act::Delegate { account, right, daily_limit } => delegate(context, account, right, daily_limit),
+            Act::Dismiss { account } => dismiss(context, &member(context, &context.sender)?, account),
+        }
+    }
+
+    /// Serves [`spend`].
+    fn serve(caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
+        if ![POINTS_MODULE, SETTLEMENT_MODULE, MALL_MODULE].contains(&caller) {
+            return Err(Fault::Forbidden.into());
+        }
+        let (merchant, units) = decoded(request)?;
+        let merchant = member(context, &merchant)?;
+        let mut staff = merchant.staff(context, &context.sender).ok_or(Error::NoRight)?;
+        if !count_today(&mut staff.day, &mut staff.used, context.time.0, units, staff.daily_limit) {
+            return Err(Error::DailyLimit.into());
+        }
+        context.put(&STAFF, &merchant.staff_position(&staff.account), &staff);
+        Ok(())
+    }
+}

@@ -1,0 +1,123 @@
+//! Tables, parameters and limits of the members module.
+
+use super::error::Error;
+use crate::modules::prelude::*;
+
+/// Maximum length of a member's name in bytes.
+pub const MAX_MEMBER_NAME: usize = 64;
+/// Maximum number of staff keys per merchant.
+pub const MAX_STAFF: usize = 256;
+/// The members, by account.
+pub const MEMBERS: Table<AccountId, Member> = Table::new(MEMBERS_MODULE, "members");
+
+/// The members' accounts, by id.
+pub(crate) const ROSTER: Table<Position, AccountId> = Table::new(MEMBERS_MODULE, "roster");
+pub(super) const LAST_ID: Table<(), u32> = Table::new(MEMBERS_MODULE, "last-id");
+pub(super) const STAFF: Table<Position, Staff> = Table::new(MEMBERS_MODULE, "staff");
+/// For each account with a permit from this module: the number of grants, and whether it had a permit before.
+pub(super) const GRANTS: Table<AccountId, (u32, bool)> = Table::new(MEMBERS_MODULE, "grants");
+
+/// A kind of business.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(rename = "MemberRole")]
+pub enum Role {
+    /// Awards its own points.
+    Merchant,
+    /// Exchanges money for POINT.
+    Gateway,
+    /// May have more open orders.
+    MarketMaker,
+    /// Earns a commission on the orders that name it.
+    Broker,
+    /// Rules on disputed statements.
+    Arbiter,
+    /// Has only the rights of every member: it locks WMALL, votes and proposes. Needs protocol 3.
+    Holder,
+    /// Shares the rewards of the merchants that name it. Needs protocol 3.
+    Community,
+}
+
+/// Whether a member may do new business.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(rename = "MembershipStatus")]
+pub enum Status {
+    /// It may.
+    Active,
+    /// It may not, until the council makes it active again.
+    Suspended,
+    /// It may not, and has lost its staff and its permit. Only a new admission ends this.
+    Revoked,
+}
+
+/// What a staff key may do for its merchant.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(rename = "StaffRight")]
+pub enum Right {
+    /// Award, reverse and redeem points, and offer links.
+    Till,
+    /// Post rates, move the deposit and dispute statements.
+    Finance,
+}
+
+/// A business that the council has admitted.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "ConsortiumMember")]
+pub struct Member {
+    /// Its account.
+    pub account: AccountId,
+    /// Its number in order of admission, from 1.
+    pub id: u32,
+    /// Its display name.
+    pub name: String,
+    /// Its kinds of business.
+    pub roles: Vec<Role>,
+    /// Whether it may do new business.
+    pub status: Status,
+    /// The units of POINT that a merchant must deposit to join.
+    #[serde(with = "Decimal")]
+    pub deposit: u64,
+}
+
+impl Member {
+    /// Fails unless the member is active and has the role.
+    pub(crate) fn check(&self, role: Role) -> Outcome {
+        match self.status {
+            _ if !self.roles.contains(&role) => Err(Error::WrongRole.into()),
+            Status::Active => Ok(()),
+            Status::Suspended | Status::Revoked => Err(Error::MemberNotActive.into()),
+        }
+    }
+
+    /// Fails if the member is suspended.
+    pub(crate) fn check_not_suspended(&self) -> Outcome {
+        if self.status == Status::Suspended { Err(Error::MemberNotActive.into()) } else { Ok(()) }
+    }
+
+    pub(super) fn staff_position(&self, account: &AccountId) -> Position {
+        position(self.id, u128::from_be_bytes(account.prefix()))
+    }
+
+    pub(super) fn staff(&self, context: &Context<'_, '_>, account: &AccountId) -> Option<Staff> {
+        context.get(&STAFF, &self.staff_position(account)).filter(|staff| staff.account == *account)
+    }
+}
+
+/// A key that acts for a merchant.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+pub struct Staff {
+    /// The key's account.
+    pub account: AccountId,
+    /// What it may do.
+    pub right: Right,
+    /// Units per UTC day: points moved for `till`, and POINT withdrawn for `finance`.
+    #[serde(with = "Decimal")]
+    pub daily_limit: u64,
+    /// The day of its last use, counted from the Unix epoch.
+    pub day: u64,
+    /// Units used on that day.
+    #[serde(with = "Decimal")]
+    pub used: u64,
+}

@@ -1,0 +1,139 @@
+//! Actions of the payments module, and their descriptions.
+
+use super::state::Referenced;
+use crate::modules::prelude::*;
+
+/// The module's name, which is the topic of its events.
+pub(super) const NAME: &str = "payments";
+
+/// The text that accompanies a payment. Both parts are optional, and have no control characters.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
+pub struct Note {
+    /// Free text of at most [`MAX_MEMO`](super::MAX_MEMO) bytes. Everyone who can read the chain can read it.
+    pub memo: String,
+    /// The sender's own id for the payment, of at most [`MAX_REFERENCE`](super::MAX_REFERENCE) bytes.
+    pub reference: String,
+}
+
+/// An action of the payments module. Every amount is at least 1 unit.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(rename = "PaymentsAction")]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "the variants' descriptions cover their fields")]
+pub enum Act {
+    /// Transfers `units` of `asset` from the sender to `to`.
+    Transfer {
+        asset: AssetId,
+        to: AccountId,
+        #[serde(with = "Decimal")]
+        units: u64,
+        note: Note,
+    },
+    /// Issues new `units` to `to`. Only the asset's issuer may do this.
+    Issue {
+        asset: AssetId,
+        to: AccountId,
+        #[serde(with = "Decimal")]
+        units: u64,
+        note: Note,
+    },
+    /// Reserves `units` of the sender for the payee `to`, for `duration_ms` milliseconds.
+    Hold {
+        asset: AssetId,
+        to: AccountId,
+        #[serde(with = "Decimal")]
+        units: u64,
+        duration_ms: u64,
+        note: Note,
+    },
+    /// Pays `units` of a hold to its payee, who must be the sender, and returns the rest to its payer.
+    Capture {
+        #[serde(with = "Decimal")]
+        hold: u64,
+        #[serde(with = "Decimal")]
+        units: u64,
+    },
+    /// Returns all units of a hold to its payer. Only its payee may do this.
+    Void {
+        #[serde(with = "Decimal")]
+        hold: u64,
+    },
+}
+
+impl Act {
+    /// Encodes the action as a transaction body.
+    pub fn body(&self) -> Body {
+        body(PAYMENTS_MODULE, self)
+    }
+
+    /// Returns the action's memo and reference, if it can have them.
+    pub fn note(&self) -> Option<&Note> {
+        match self {
+            Self::Transfer { note, .. } | Self::Issue { note, .. } | Self::Hold { note, .. } => Some(note),
+            Self::Capture { .. } | Self::Void { .. } => None,
+        }
+    }
+
+    /// Returns the hash that a retry must match.
+    pub fn content(&self) -> [u8; 32] {
+        content_of(self)
+    }
+}
+
+/// Returns the hash of what a reference stands for.
+pub(crate) fn content_of(value: &impl Encode) -> [u8; 32] {
+    blake3::derive_key("wmall 2026 reference v1", &encode(value))
+}
+
+#[derive(Encode, Decode, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(rename = "PaymentsEvent")]
+pub(crate) enum Event {
+    /// The action had been executed before, so this transaction had no effect.
+    Repeated(Referenced),
+}
+
+impl Action for Act {
+    fn describe(&self, _: Option<&Receipt>) -> Description {
+        let sentence = match self {
+            Self::Transfer { asset, to, units, .. } => {
+                say!("[Send|Sent] {amount} to {to}", amount = amount(asset, units), to)
+            }
+            Self::Issue { asset, to, units, .. } => {
+                say!("[Issue|Issued] {amount} to {to}", amount = amount(asset, units), to)
+            }
+            Self::Hold { asset, to, units, .. } => {
+                say!("[Reserve|Reserved] {amount} for {to}", amount = amount(asset, units), to)
+            }
+            Self::Capture { hold, units } => {
+                say!("[Capture|Captured] {units} units of hold {hold}", units, hold)
+            }
+            Self::Void { hold } => say!("[Void|Voided] hold {hold}", hold),
+        };
+        let Note { memo, reference } = self.note().cloned().unwrap_or_default();
+        sentence.note("memo", memo).reference(&reference)
+    }
+
+    fn named(self) -> Vec<AccountId> {
+        match self {
+            Self::Transfer { to, .. } | Self::Issue { to, .. } | Self::Hold { to, .. } => vec![to],
+            Self::Capture { .. } | Self::Void { .. } => Vec::new(),
+        }
+    }
+
+    fn outgoing(&self, of: AssetId) -> u64 {
+        match *self {
+            Self::Transfer { asset, units, .. } | Self::Hold { asset, units, .. } if asset == of => units,
+            _ => 0,
+        }
+    }
+}
+
+impl Referenced {
+    /// Returns the first use if `receipt` belongs to a retry that had no effect.
+    pub fn repeated_by(receipt: &Receipt) -> Option<Self> {
+        let event = receipt.events.iter().find(|event| event.module == PAYMENTS_MODULE)?;
+        decode(&event.data).ok().map(|Event::Repeated(first)| first)
+    }
+}

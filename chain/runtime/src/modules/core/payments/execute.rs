@@ -1,0 +1,85 @@
+//! Executes the actions of the payments module.
+
+use wmall_ledger::HoldTerms;
+
+use super::action::{Act, Event, NAME, content_of};
+use super::error::Error;
+use super::state::{MAX_HOLD_DAYS, MAX_REFERENCE, REFERENCE_RULE, REFERENCES, Referenced};
+use crate::issuers::check_issuer;
+use crate::modules::prelude::*;
+
+/// Executes an action, and returns the id of the hold that it places.
+pub(super) fn apply(act: &Act, context: &mut Context<'_, '_>) -> Outcome<Option<u64>> {
+    let sender = context.sender;
+    match *act {
+        Act::Transfer { units: 0, .. }
+        | Act::Issue { units: 0, .. }
+        | Act::Hold { units: 0, .. }
+        | Act::Capture { units: 0, .. } => {
+            return Err(context.reject(Code::OutOfBounds, "the amount must be at least 1 unit").into());
+        }
+        Act::Transfer { asset, to, units, .. } => context.transfer((&sender, &to), asset, units)?,
+        Act::Issue { asset, to, units, .. } => {
+            check_issuer(asset, context)?;
+            context.issue(&to, asset, units)?;
+        }
+        Act::Hold { asset, to, units, duration_ms, .. } => {
+            let days = context.parameter(&MAX_HOLD_DAYS);
+            if !(1..=days.saturating_mul(DAY_MS)).contains(&duration_ms) {
+                let reason = format!("a hold must last between 1 ms and {days} days");
+                return Err(context.reject(Code::OutOfBounds, reason).into());
+            }
+            let until_ms = context.time.plus(duration_ms).0;
+            return Ok(Some(context.place_hold(HoldTerms {
+                payer: sender,
+                payee: to,
+                asset,
+                units,
+                until_ms,
+            })?));
+        }
+        Act::Capture { hold, .. } | Act::Void { hold } if context.hold(hold)?.payee != sender => {
+            return Err(Error::NotPayee.into());
+        }
+        Act::Capture { hold, units } => context.capture(hold, units)?,
+        Act::Void { hold } => context.void(hold)?,
+    }
+    Ok(None)
+}
+
+/// Runs `first_use` and stores the sender's reference, unless it has been used.
+pub(super) fn use_reference(
+    context: &mut Context<'_, '_>,
+    reference: String,
+    content: [u8; 32],
+    first_use: impl FnOnce(&mut Context<'_, '_>) -> Outcome<Option<u64>>,
+) -> Outcome {
+    let key = (context.sender, reference);
+    match context.get(&REFERENCES, &key) {
+        Some(first) if first.content == content => emit(context, NAME, &Event::Repeated(first)),
+        Some(_) => return Err(Error::ReferenceUsed.into()),
+        None => {
+            let hold = first_use(context)?;
+            let first = Referenced { content, transaction: context.id, height: context.sequence.0, hold };
+            context.put(&REFERENCES, &key, &first);
+        }
+    }
+    Ok(())
+}
+
+/// Runs another module's action once per reference of the sender. A retry must have the same `content`. Without a
+/// reference, the action runs every time.
+pub(crate) fn once(
+    context: &mut Context<'_, '_>,
+    reference: &str,
+    content: &Body,
+    action: impl FnOnce(&mut Context<'_, '_>) -> Outcome,
+) -> Outcome {
+    if reference.is_empty() {
+        return action(context);
+    }
+    require(context, is_text(reference, MAX_REFERENCE), REFERENCE_RULE)?;
+    let is_new = context.get(&REFERENCES, &(context.sender, reference.into())).is_none();
+    call(context, PAYMENTS_MODULE, &(reference, content_of(content)))?;
+    if is_new { action(context) } else { Ok(()) }
+}

@@ -1,0 +1,96 @@
+//! The payments module: transfers and issues with a memo and a reference, and holds between accounts.
+//!
+//! A reference counts once per sender. Sending the same action again succeeds without an effect, so a caller that
+//! lost a response can simply retry. A failed action does not use up its reference.
+
+mod action;
+mod error;
+mod execute;
+mod query;
+mod state;
+
+use std::collections::BTreeMap;
+
+use wmall_ledger::{HOLDS, Hold, held};
+
+pub(crate) use self::action::content_of;
+pub use self::action::{Act, Note};
+use self::action::{Event, NAME};
+use self::error::Error;
+pub(crate) use self::execute::once;
+use self::execute::{apply, use_reference};
+pub use self::query::OpenHold;
+use self::query::Query;
+use self::state::MAX_HOLD_DAYS;
+pub(crate) use self::state::REFERENCE_RULE;
+pub use self::state::{MAX_MEMO, MAX_REFERENCE, REFERENCES, Referenced};
+use crate::modules::prelude::*;
+
+/// Result code: the sender has used the reference for a different action.
+pub const REFERENCE_USED: u16 = Error::ReferenceUsed as u16;
+
+pub(crate) struct Payments;
+
+impl Module for Payments {
+    const NUMBER: u16 = PAYMENTS_MODULE;
+    const NAME: &'static str = NAME;
+    const SINCE: u16 = 2;
+    const PARAMETERS: &'static [ModuleParameter] = &[MAX_HOLD_DAYS];
+    const ERRORS: &'static [ResultCode] = Error::ALL;
+    const DUE_IS_BATCH: bool = false;
+    // A key of this table cannot be found without the reference, and its value has no amount.
+    const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&REFERENCES];
+
+    type Act = Act;
+    type Due = NoDue;
+    type Event = Event;
+    type Query = Query;
+    type Section = NoSection;
+
+    fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
+        let Note { memo, reference } = act.note().cloned().unwrap_or_default();
+        if [(&memo, MAX_MEMO), (&reference, MAX_REFERENCE)]
+            .iter()
+            .any(|(text, max)| !text.is_empty() && !is_text(text, *max))
+        {
+            let reason = format!(
+                "a memo has at most {MAX_MEMO} bytes and a reference {MAX_REFERENCE}, without control characters"
+            );
+            return Err(context.reject(Code::OutOfBounds, reason).into());
+        }
+        if reference.is_empty() {
+            return apply(&act, context).map(drop);
+        }
+        use_reference(context, reference, act.content(), |context| apply(&act, context))
+    }
+
+    /// Uses a reference of the sender for any other module; see [`once`].
+    fn serve(_: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
+        let (reference, content) = decoded(request)?;
+        use_reference(context, reference, content, |_| Ok(None))
+    }
+
+    /// The account of the holds covers all open holds. Anyone can add to its balance with a transfer.
+    fn broken_invariant(state: Reader<'_>) -> Result<Option<String>, StateError> {
+        let mut sums = BTreeMap::<AssetId, u64>::new();
+        for (_, Hold { terms, .. }) in state.scan(&HOLDS, 0..=u64::MAX.into(), usize::MAX)? {
+            let sum = sums.entry(terms.asset).or_default();
+            *sum = sum.saturating_add(terms.units);
+        }
+        for (asset, sum) in sums {
+            if state.holding(&held(), asset)?.map_or(0, |holding| holding.balance) < sum {
+                return Ok(Some(format!("the holds of asset {asset} are not covered")));
+            }
+        }
+        Ok(None)
+    }
+
+    fn first_use(receipt: &Receipt) -> Option<TransactionId> {
+        Some(Referenced::repeated_by(receipt)?.transaction)
+    }
+
+    fn describe_event(event: Event) -> Option<Message> {
+        let Event::Repeated(_) = event;
+        Some(message!("The reference was used before, so nothing changed"))
+    }
+}

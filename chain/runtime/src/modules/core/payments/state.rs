@@ -1,0 +1,33 @@
+//! Tables, parameters and limits of the payments module.
+
+use crate::modules::prelude::*;
+
+/// Maximum length of a memo in bytes.
+pub const MAX_MEMO: usize = 256;
+/// Maximum length of a reference in bytes.
+pub const MAX_REFERENCE: usize = 128;
+/// The references that have been used, by sender and text.
+pub const REFERENCES: Table<(AccountId, String), Referenced> = Table::new(PAYMENTS_MODULE, "references");
+pub(crate) const REFERENCE_RULE: &str = "a reference has 1 to 128 bytes, without control characters";
+pub(super) const MAX_HOLD_DAYS: ModuleParameter = ModuleParameter {
+    name: "payments.max_hold_days",
+    about: "Maximum duration of a hold, in days",
+    default: 30,
+    range: (1, 3660),
+    since: 2,
+};
+
+/// The first use of a reference.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
+pub struct Referenced {
+    /// See [`Act::content`](super::Act::content).
+    #[serde(with = "Hexadecimal")]
+    pub content: [u8; 32],
+    /// The transaction that used the reference.
+    pub transaction: TransactionId,
+    /// Height of its block.
+    pub height: u64,
+    /// The id of the hold that it placed, if any.
+    #[serde(with = "MaybeDecimal")]
+    pub hold: Option<u64>,
+}

@@ -1,0 +1,104 @@
+//! Actions of the equity module, and their descriptions.
+
+use wmall_ledger::json::HexadecimalList;
+
+use crate::modules::prelude::*;
+
+/// The accounts that receive the allocations. The foundation has [an account of its own](foundation).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
+#[expect(missing_docs, reason = "the fields are named after the allocations")]
+pub struct Beneficiaries {
+    pub financing: AccountId,
+    pub community: AccountId,
+    pub research: AccountId,
+    pub business: AccountId,
+    pub marketing: AccountId,
+    pub team: AccountId,
+}
+
+/// The keys that sign for the foundation.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
+pub struct Committee {
+    /// 1 to 16 keys, in strictly ascending order.
+    #[serde(with = "HexadecimalList")]
+    pub keys: Vec<PublicKey>,
+    /// Number of these keys that must sign.
+    pub threshold: u8,
+}
+
+/// An action of the equity module. All but `Claim` are decisions of the council.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(rename = "EquityAction")]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "the variants' descriptions cover their fields")]
+pub enum Act {
+    /// Creates all WMALL, under this symbol. Nothing is released yet.
+    Create { symbol: String, beneficiaries: Box<Beneficiaries>, committee: Committee },
+    /// Declares the listing, which starts the releases, the split of the income, and the rewards.
+    List,
+    /// Pays the sender's accrued dividends.
+    Claim,
+    /// Pays from the treasury.
+    Spend {
+        asset: AssetId,
+        to: AccountId,
+        #[serde(with = "Decimal")]
+        units: u64,
+    },
+    /// Replaces the foundation's committee.
+    SetCommittee(Committee),
+}
+
+impl Act {
+    /// Encodes the action as a transaction body.
+    pub fn body(&self) -> Body {
+        body(EQUITY_MODULE, self)
+    }
+}
+
+/// A scheduled action.
+#[derive(Encode, Decode)]
+pub(crate) enum Due {
+    Release { month: u32 },
+    Split,
+}
+
+impl Action for Act {
+    fn describe(&self, _: Option<&Receipt>) -> Description {
+        let with = |sentence: Description, committee: &Committee| {
+            sentence.note("committee", Part::keys(&committee.keys)).note("threshold", committee.threshold)
+        };
+        match self {
+            Self::Create { symbol, beneficiaries: to, committee } => {
+                with(say!("[Create|Created] WMALL with the symbol {symbol}", symbol), committee)
+                    .note("financing", to.financing)
+                    .note("community", to.community)
+                    .note("research", to.research)
+                    .note("business", to.business)
+                    .note("marketing", to.marketing)
+                    .note("team", to.team)
+            }
+            Self::List => say!("[Declare|Declared] the listing of WMALL"),
+            Self::Claim => say!("[Claim|Claimed] dividends"),
+            Self::Spend { asset, to, units } => {
+                say!("[Pay|Paid] {amount} from the treasury to {to}", amount = amount(asset, units), to)
+            }
+            Self::SetCommittee(committee) => with(say!("Set the foundation's committee"), committee),
+        }
+    }
+
+    fn named(self) -> Vec<AccountId> {
+        match self {
+            Self::Create { beneficiaries: to, .. } => {
+                vec![to.financing, to.community, to.research, to.business, to.marketing, to.team]
+            }
+            Self::Spend { to, .. } => vec![to],
+            Self::List | Self::Claim | Self::SetCommittee(_) => Vec::new(),
+        }
+    }
+
+    fn electorate(&self) -> Option<Electorate> {
+        matches!(self, Self::Spend { .. } | Self::SetCommittee(_)).then_some(Electorate::Weight)
+    }
+}

@@ -1,0 +1,79 @@
+//! Executes the actions of the equity module.
+
+use wmall_ledger::{AssetTerms, fee_pot, held};
+
+use super::action::{Beneficiaries, Committee, Due};
+use super::error::Error;
+use super::income;
+use super::state::{GRANTS, Grant};
+use super::vesting::{Allocation, LAST_MONTH, months_after};
+use crate::modules::prelude::*;
+use crate::wmall::{
+    FOUNDATION, LISTED, Request, TREASURY, UNRELEASED, VALIDATORS, WMALL, WMALL_DECIMALS, WMALL_SUPPLY,
+    foundation, module_accounts,
+};
+
+pub(super) fn set_committee(
+    context: &mut Context<'_, '_>,
+    Committee { keys, threshold }: Committee,
+) -> Outcome {
+    context.set_keys_of_pot(FOUNDATION, keys, threshold).map_err(|_| Code::BadKeys.into())
+}
+
+pub(super) fn create(context: &mut Context<'_, '_>, symbol: String, to: &Beneficiaries) -> Outcome {
+    if context.get(&WMALL, &()).is_some() {
+        return Err(Error::HasWmall.into());
+    }
+    let unreleased = context.pot(UNRELEASED);
+    let asset = context.create_asset("WMALL".into(), WMALL_DECIMALS, unreleased).ok_or(Code::Overflow)?;
+    context.set_terms(asset, &AssetTerms { symbol, cap: Some(WMALL_SUPPLY), freezable: false })?;
+    let of_ledger = [fee_pot(), held(), crate::assets::scheduled()];
+    context.open_stream(asset, &[&module_accounts().map(|(account, _)| account)[..], &of_ledger].concat())?;
+    context.issue(&unreleased, asset, WMALL_SUPPLY)?;
+    pay(context, &unreleased, &pot(REWARDS_MODULE, VALIDATORS), asset, Allocation::Validators.total())?;
+    let accounts =
+        [to.financing, to.community, to.research, to.business, foundation(), to.marketing, to.team];
+    accounts.iter().try_for_each(|account| context.check_account(account))?;
+    let grant = |(allocation, beneficiary)| Grant { allocation, beneficiary, released: 0 };
+    context.put(&GRANTS, &(), &Allocation::ALL.into_iter().zip(accounts).map(grant).collect());
+    context.put(&WMALL, &(), &asset);
+    Ok(())
+}
+
+/// Releases all that is due, and schedules the next quarter's release.
+pub(super) fn release(context: &mut Context<'_, '_>, month: u32) -> Outcome {
+    let (asset, listed_ms) = context.get(&WMALL, &()).zip(context.get(&LISTED, &())).ok_or(Error::NoWmall)?;
+    let mut grants = context.get(&GRANTS, &()).unwrap_or_default();
+    let unreleased = context.pot(UNRELEASED);
+    for grant in &mut grants {
+        let due = grant.allocation.due(listed_ms, context.time.0);
+        pay(context, &unreleased, &grant.beneficiary, asset, due.saturating_sub(grant.released))?;
+        grant.released = due;
+    }
+    context.put(&GRANTS, &(), &grants);
+    if month < LAST_MONTH {
+        let month = month.saturating_add(3);
+        context.schedule(Time(months_after(listed_ms, month)), encode(&Due::Release { month }));
+    }
+    Ok(())
+}
+
+pub(super) fn schedule_split(context: &mut Context<'_, '_>) {
+    context.schedule(Time(after(context, &income::PERIOD)), encode(&Due::Split));
+}
+
+pub(super) fn list(context: &mut Context<'_, '_>) -> Outcome {
+    if context.get(&LISTED, &()).is_some() {
+        return Err(Error::AlreadyListed.into());
+    }
+    let now_ms = context.time.0;
+    context.put(&LISTED, &(), &now_ms);
+    release(context, 0)?;
+    schedule_split(context);
+    [REWARDS_MODULE, GOV_MODULE].into_iter().try_for_each(|module| Request::Start.send(context, module))
+}
+
+pub(super) fn spend(context: &mut Context<'_, '_>, to: &AccountId, asset: AssetId, units: u64) -> Outcome {
+    let treasury = context.pot(TREASURY);
+    pay(context, &treasury, to, asset, units)
+}

@@ -1,0 +1,83 @@
+//! Splits the network's income between dividends, buyback and the treasury, and pays the dividends.
+
+use super::error::Error;
+use crate::modules::prelude::*;
+use crate::point::{POINT, point};
+use crate::wmall::{BUYBACK, DIVIDENDS, INCOME, Request, listed, parameter, treasury};
+
+/// What has become of the income so far.
+pub const INCOME_TOTALS: Table<(), Income> = Table::new(EQUITY_MODULE, "income");
+
+pub(super) const PERIOD: ModuleParameter = parameter(
+    "equity.income_period_s",
+    "Time between two splits of the income, in seconds",
+    DAY_S,
+    (10, 90 * DAY_S),
+);
+pub(super) const DIVIDEND: ModuleParameter =
+    parameter("equity.dividend_bps", "The dividends' share of the income, in basis points", 5000, (0, BPS));
+pub(super) const BUYBACK_SHARE: ModuleParameter = parameter(
+    "equity.buyback_bps",
+    "The buyback's share of the income, as far as the dividends leave it, in basis points",
+    2000,
+    (0, BPS),
+);
+
+/// The totals of all splits, in units of POINT.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+pub struct Income {
+    /// What went to the holders.
+    #[serde(with = "Decimal")]
+    pub dividends: u64,
+    /// What went to the buyback.
+    #[serde(with = "Decimal")]
+    pub buyback: u64,
+    /// What went to the treasury.
+    #[serde(with = "Decimal")]
+    pub treasury: u64,
+    /// The dividends that holders have claimed.
+    #[serde(with = "Decimal")]
+    pub claimed: u64,
+}
+
+/// Returns the parts of `units` of income that go to the dividends, the buyback and the treasury.
+pub(crate) fn parts(context: &Context<'_, '_>, units: u64) -> [u64; 3] {
+    let dividends = share(context, units, &DIVIDEND);
+    let rest = units.saturating_sub(dividends);
+    let buyback = share(context, units, &BUYBACK_SHARE).min(rest);
+    [dividends, buyback, rest.saturating_sub(buyback)]
+}
+
+/// Splits the income of the period that ends. Its dividends accrue during the next one.
+pub(super) fn split(context: &mut Context<'_, '_>) -> Outcome {
+    let (Some(point), income) = (context.get(&POINT, &()), context.pot(INCOME)) else { return Ok(()) };
+    let [dividends, buyback, rest] = parts(context, context.holding(&income, point).balance);
+    let of_buyback = pot(MARKET_MODULE, BUYBACK);
+    for (to, units) in [(pot(EQUITY_MODULE, DIVIDENDS), dividends), (of_buyback, buyback), (treasury(), rest)]
+    {
+        pay(context, &income, &to, point, units)?;
+    }
+    context.fund_stream(dividends, Time(after(context, &PERIOD)))?;
+    let mut totals = context.get(&INCOME_TOTALS, &()).unwrap_or_default();
+    totals.dividends = totals.dividends.saturating_add(dividends);
+    totals.buyback = totals.buyback.saturating_add(buyback);
+    totals.treasury = totals.treasury.saturating_add(rest);
+    context.put(&INCOME_TOTALS, &(), &totals);
+    if context.holding(&of_buyback, point).balance == 0 {
+        return Ok(());
+    }
+    Request::BuyBack.send(context, MARKET_MODULE)
+}
+
+pub(super) fn claim(context: &mut Context<'_, '_>) -> Outcome {
+    listed(context)?;
+    let holder = context.sender;
+    let dividends = context.pot(DIVIDENDS);
+    let units = context.take_accrued(&holder)?;
+    if units == 0 {
+        return Err(Error::NoDividend.into());
+    }
+    let totals = context.get(&INCOME_TOTALS, &()).unwrap_or_default();
+    context.put(&INCOME_TOTALS, &(), &Income { claimed: totals.claimed.saturating_add(units), ..totals });
+    pay(context, &dividends, &holder, point(context)?, units)
+}

@@ -1,0 +1,88 @@
+//! The equity module: creates WMALL, releases its allocations, pays dividends, and keeps the treasury.
+
+mod action;
+mod error;
+mod execute;
+mod income;
+mod query;
+mod state;
+mod vesting;
+
+use wmall_ledger::council;
+
+use self::action::Due;
+pub use self::action::{Act, Beneficiaries, Committee};
+pub(crate) use self::error::Error;
+use self::execute::{create, list, release, schedule_split, set_committee, spend};
+pub(crate) use self::income::parts;
+pub use self::income::{INCOME_TOTALS, Income};
+pub use self::query::Overview;
+use self::query::{Query, overview};
+pub use self::state::{GRANTS, Grant};
+pub use self::vesting::{Allocation, LAST_MONTH, months_after};
+use crate::modules::prelude::*;
+use crate::point::POINT;
+use crate::wmall::{DIVIDENDS, LISTED, Request, UNRELEASED, WMALL};
+
+pub(crate) struct Equity;
+
+impl Module for Equity {
+    const NUMBER: u16 = EQUITY_MODULE;
+    const NAME: &'static str = "equity";
+    const SINCE: u16 = 3;
+    const HAS_DECISIONS: bool = true;
+    const PARAMETERS: &'static [ModuleParameter] = &[income::PERIOD, income::DIVIDEND, income::BUYBACK_SHARE];
+    const ERRORS: &'static [ResultCode] = Error::ALL;
+    const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&WMALL, &LISTED, &GRANTS, &INCOME_TOTALS];
+    type Act = Act;
+    type Due = Due;
+    type Event = ();
+    type Query = Query;
+    type Section = NoSection;
+
+    fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
+        match act {
+            Act::Claim => income::claim(context),
+            _ if context.sender != council() => Err(Code::NotCouncil.into()),
+            Act::Create { symbol, beneficiaries, committee } => {
+                create(context, symbol, &beneficiaries).and_then(|()| set_committee(context, committee))
+            }
+            _ if context.get(&WMALL, &()).is_none() => Err(Error::NoWmall.into()),
+            Act::List => list(context),
+            Act::Spend { units: 0, .. } => require(context, false, AMOUNT_RULE),
+            Act::Spend { asset, to, units } => spend(context, &to, asset, units),
+            Act::SetCommittee(committee) => set_committee(context, committee),
+        }
+    }
+
+    fn run_due(due: Self::Due, context: &mut Context<'_, '_>) -> Outcome {
+        match due {
+            Due::Release { month } => release(context, month),
+            Due::Split => income::split(context).map(|()| schedule_split(context)),
+        }
+    }
+
+    fn serve(caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
+        match (caller, decoded(request)?) {
+            (REWARDS_MODULE | MARKET_MODULE, Request::Draw { to, asset, units }) => {
+                spend(context, &to, asset, units)
+            }
+            _ => Err(Fault::Forbidden.into()),
+        }
+    }
+
+    fn broken_invariant(state: Reader<'_>) -> Result<Option<String>, StateError> {
+        let Some(Overview { asset, income, .. }) = overview(state)? else { return Ok(None) };
+        let grants = state.get(&GRANTS, &())?.unwrap_or_default();
+        let unreleased =
+            sum(grants.iter().map(|grant| grant.allocation.total().saturating_sub(grant.released)));
+        if balance(state, &pot(EQUITY_MODULE, UNRELEASED), asset)? < unreleased {
+            return Ok(Some("the unreleased allocations are not covered".into()));
+        }
+        let point = state.get(&POINT, &())?;
+        let funds = point.map_or(Ok(0), |point| balance(state, &pot(EQUITY_MODULE, DIVIDENDS), point))?;
+        let is_covered =
+            income.dividends.checked_sub(income.claimed).is_some_and(|open| funds >= open.into());
+        Ok((!is_covered).then(|| "the dividends exceed their share of the income".into()))
+    }
+}

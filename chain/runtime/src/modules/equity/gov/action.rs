@@ -1,0 +1,106 @@
+//! Actions of the gov module, and their descriptions.
+
+use wmall_ledger::json::HexadecimalList;
+
+use super::candidates::Node;
+use super::proposals::Motion;
+use crate::modules::prelude::*;
+use crate::wmall::in_wmall;
+
+/// Maximum number of proposals in the response to a query.
+pub const PROPOSAL_PAGE: usize = 25;
+
+/// The module's name, which is the topic of its events.
+pub(super) const NAME: &str = "gov";
+
+/// An action of the governance module. All but `Lock`, `SetGroup` and `Answer` need the association.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(rename = "GovAction")]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "the variants' descriptions cover their fields")]
+pub enum Act {
+    /// The council hands its powers to the association for good, which opens the first election.
+    HandOver,
+    /// A member locks or unlocks WMALL, so that `units` are locked.
+    Lock {
+        #[serde(with = "Decimal")]
+        units: u64,
+    },
+    /// The council puts a member into a controlling group, or with an empty name into none.
+    SetGroup { member: AccountId, group: String },
+    /// A member stands for election with this validator, and locks its stake.
+    Stand(Node),
+    /// A candidate withdraws, and gives up its seat.
+    Retire,
+    /// A merchant registers a follower, in place of its earlier one.
+    Follow(Node),
+    /// A member approves these candidates in the open election.
+    Elect { candidates: Vec<AccountId> },
+    /// A member or a validator opens a vote. The event `proposed` has its id.
+    Propose(Motion),
+    /// Votes on a proposal.
+    Vote { proposal: u64, approves: bool },
+    /// A validator answers a roll call with the validators and candidates that it is connected to.
+    Answer {
+        roll_call: u64,
+        #[serde(with = "HexadecimalList")]
+        connected: Vec<PublicKey>,
+    },
+}
+
+impl Act {
+    /// Encodes the action as a transaction body.
+    pub fn body(&self) -> Body {
+        body(GOV_MODULE, self)
+    }
+}
+
+#[derive(Encode, Decode, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(rename = "GovEvent")]
+pub(crate) enum Event {
+    /// A proposal got this id.
+    Proposed { proposal: u64 },
+}
+
+/// Returns the id of the proposal that a transaction has opened.
+pub fn proposed_in(receipt: &Receipt) -> Option<u64> {
+    let event = receipt.events.iter().find(|event| event.module == GOV_MODULE)?;
+    decode(&event.data).ok().map(|Event::Proposed { proposal }| proposal)
+}
+
+impl Action for Act {
+    fn describe(&self, _: Option<&Receipt>) -> Description {
+        match self {
+            Self::HandOver => {
+                say!("[Hand|Handed] the council's powers to the association, which cannot be undone")
+            }
+            Self::Lock { units } => say!("Set the locked amount to {amount}", amount = in_wmall(units)),
+            Self::SetGroup { member, group } if group.is_empty() => {
+                say!("[Remove|Removed] {member} from its controlling group", member)
+            }
+            Self::SetGroup { member, group } => {
+                say!("Set the controlling group of {member} to {group}", member, group)
+            }
+            Self::Stand(Node { address, .. }) => {
+                say!("[Stand|Stood] for election with the validator at {address}", address)
+            }
+            Self::Retire => say!("[Retire|Retired] as a candidate"),
+            Self::Follow(Node { address, .. }) => say!("[Add|Added] a follower at {address}", address),
+            Self::Elect { candidates } => say!("[Vote|Voted] for {all}", all = Part::list(candidates)),
+            Self::Propose(Motion { title, .. }) => say!("[Propose|Proposed]: {title}", title),
+            Self::Vote { proposal, approves: true } => say!("[Vote|Voted] for proposal {proposal}", proposal),
+            Self::Vote { proposal, .. } => say!("[Vote|Voted] against proposal {proposal}", proposal),
+            Self::Answer { roll_call, .. } => say!("[Answer|Answered] roll call {roll_call}", roll_call),
+        }
+    }
+
+    fn named(self) -> Vec<AccountId> {
+        if let Self::SetGroup { member, .. } = self { vec![member] } else { Vec::new() }
+    }
+
+    fn electorate(&self) -> Option<Electorate> {
+        matches!(self, Self::SetGroup { .. }).then_some(Electorate::Seats)
+    }
+}

@@ -1,0 +1,184 @@
+//! The members' nodes: candidates with their stakes, followers, and the penalty for equivocation.
+
+use wmall_ledger::is_address;
+use wmall_rbft::{ChainId, Checker, Signature, Signer, Zip215};
+
+use super::error::Error;
+use super::locks::{self, Lock, active_sender};
+use crate::members::{self, MEMBERS, Role, Status};
+use crate::modules::prelude::*;
+use crate::wmall::{ONE_WMALL, WMALL_SUPPLY, parameter};
+
+/// Maximum number of candidates.
+pub const MAX_CANDIDATES: usize = 100;
+
+/// The candidates, in the order in which they first stood.
+pub const CANDIDATES: Table<(), Vec<Candidate>> = Table::new(GOV_MODULE, "candidates");
+/// Every key that a member has registered.
+pub const NODES: Table<PublicKey, NodeOwner> = Table::new(GOV_MODULE, "nodes");
+/// The key of each member's current node.
+const NODE_OF: Table<AccountId, PublicKey> = Table::new(GOV_MODULE, "node-of");
+/// The keys that have equivocated.
+pub const OFFENDERS: Table<PublicKey, ()> = Table::new(GOV_MODULE, "offenders");
+
+pub(super) const STAKE: ModuleParameter = parameter(
+    "gov.stake",
+    "A candidate's stake, in 0.000001 WMALL",
+    100_000 * ONE_WMALL,
+    (0, WMALL_SUPPLY / 1000),
+);
+pub(super) const PENALTY: ModuleParameter = parameter(
+    "gov.penalty_bps",
+    "The share of the stake that equivocation costs, in basis points",
+    2000,
+    (0, BPS),
+);
+
+/// A node's statement that it runs for a member.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
+#[schemars(rename = "MemberNode")]
+pub struct Node {
+    /// The node's public key.
+    #[serde(with = "Hexadecimal")]
+    pub key: PublicKey,
+    /// Its network address, as `HOST:PORT`.
+    pub address: String,
+    /// Its signature over the chain id, the member's account and the address.
+    #[serde(with = "Hexadecimal")]
+    pub signature: Signature,
+}
+
+impl Node {
+    /// Creates and signs a statement. `signer` must hold the private key of `key`.
+    pub fn sign(
+        chain: &ChainId,
+        member: &AccountId,
+        address: String,
+        (key, signer): (PublicKey, &dyn Signer),
+    ) -> Self {
+        Self { key, signature: signer.sign(&Self::message(chain, member, &address)), address }
+    }
+
+    fn message(chain: &ChainId, member: &AccountId, address: &str) -> [u8; 32] {
+        blake3::derive_key("wmall 2026 node v1", &encode(&(chain.0.0, member, address)))
+    }
+}
+
+/// The member behind a node's key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub struct NodeOwner {
+    /// The member's account.
+    pub member: AccountId,
+    /// The units of WMALL that it last staked on this key.
+    pub stake: u64,
+}
+
+/// A member that stands for election.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+pub struct Candidate {
+    /// The member's account.
+    pub member: AccountId,
+    /// Its validator's key.
+    #[serde(with = "Hexadecimal")]
+    pub key: PublicKey,
+    /// That validator's address.
+    pub address: String,
+    /// The units of WMALL that must stay locked.
+    #[serde(with = "Decimal")]
+    pub stake: u64,
+    /// Whether it has withdrawn, or has equivocated. It stays listed until its seat has ended.
+    pub is_retiring: bool,
+}
+
+pub(super) fn candidates(context: &Context<'_, '_>) -> Vec<Candidate> {
+    context.get(&CANDIDATES, &()).unwrap_or_default()
+}
+
+/// Whether a key is that of an active member's current node, which validators accept as a follower.
+///
+/// # Errors
+///
+/// Returns [`StateError`] if the state cannot be read.
+pub fn may_follow(state: Reader<'_>, key: &PublicKey) -> Result<bool, StateError> {
+    let Some(NodeOwner { member, .. }) = state.get(&NODES, key)? else { return Ok(false) };
+    let is_active = state.get(&MEMBERS, &member)?.is_some_and(|member| member.status == Status::Active);
+    Ok(is_active && state.get(&NODE_OF, &member)? == Some(*key) && state.get(&OFFENDERS, key)?.is_none())
+}
+
+/// Makes a node the sender's current one.
+fn register(context: &mut Context<'_, '_>, node: &Node, stake: u64) -> Outcome {
+    let member = context.sender;
+    let known = context.get(&NODES, &node.key);
+    let is_free =
+        known.is_none_or(|owner| owner.member == member) && context.get(&OFFENDERS, &node.key).is_none();
+    let message = Node::message(&context.chain, &member, &node.address);
+    if !(is_free && is_address(&node.address) && Zip215.check(&node.key, &message, &node.signature)) {
+        return Err(Error::BadNode.into());
+    }
+    context.put(
+        &NODES,
+        &node.key,
+        &NodeOwner { member, stake: known.map_or(0, |owner| owner.stake).max(stake) },
+    );
+    context.put(&NODE_OF, &member, &node.key);
+    Ok(())
+}
+
+pub(super) fn follow(context: &mut Context<'_, '_>, node: &Node) -> Outcome {
+    let member = members::active(context, &context.sender, Role::Merchant)?.account;
+    if candidates(context).iter().any(|candidate| candidate.member == member) {
+        return Err(Error::AlreadyCandidate.into());
+    }
+    register(context, node, 0)
+}
+
+/// Whether a key has a seat in this epoch or the next.
+pub(super) fn is_seated(seats: &wmall_ledger::Seats, key: &PublicKey) -> bool {
+    seats.keys.contains(key) || seats.next.as_ref().is_some_and(|next| next.keys.contains(key))
+}
+
+/// Lists the sender as a candidate, or replaces its details, and locks what its stake lacks.
+pub(super) fn stand(context: &mut Context<'_, '_>, node: Node) -> Outcome {
+    let member = active_sender(context)?.account;
+    let stake = context.parameter(&STAKE);
+    let mut all = candidates(context);
+    register(context, &node, stake)?;
+    let locked = Lock::of(context, &member).locked;
+    locks::set(context, locked.max(stake))?;
+    let candidate = Candidate { member, key: node.key, address: node.address, stake, is_retiring: false };
+    let count = all.len();
+    match all.iter_mut().find(|known| known.member == member) {
+        Some(known) if known.key != node.key && is_seated(&context.seats(), &known.key) => {
+            return Err(Error::AlreadyCandidate.into());
+        }
+        Some(known) => *known = candidate,
+        None if count >= MAX_CANDIDATES => return Err(Error::TooManyCandidates.into()),
+        None => all.push(candidate),
+    }
+    context.put(&CANDIDATES, &(), &all);
+    Ok(())
+}
+
+pub(super) fn retire(context: &mut Context<'_, '_>, is_meant: impl Fn(&Candidate) -> bool) -> Outcome {
+    let mut all = candidates(context);
+    let seats = context.seats();
+    all.iter_mut().find(|candidate| is_meant(candidate)).ok_or(Error::NotCandidate)?.is_retiring = true;
+    all.retain(|candidate| !candidate.is_retiring || is_seated(&seats, &candidate.key));
+    context.put(&CANDIDATES, &(), &all);
+    Ok(())
+}
+
+/// Bars a key for good, and burns part of its stake. The next roll call takes its seat. Returns the member that was
+/// punished, if any.
+pub(super) fn punish(context: &mut Context<'_, '_>, key: &PublicKey) -> Outcome<Option<AccountId>> {
+    if context.get(&OFFENDERS, key).is_some() {
+        return Ok(None);
+    }
+    context.put(&OFFENDERS, key, &());
+    if candidates(context).iter().any(|candidate| candidate.key == *key) {
+        retire(context, |candidate| candidate.key == *key)?;
+    }
+    let Some(NodeOwner { member, stake }) = context.get(&NODES, key) else { return Ok(None) };
+    let penalty = share(context, stake, &PENALTY);
+    locks::slash(context, &member, penalty).map(|()| Some(member))
+}

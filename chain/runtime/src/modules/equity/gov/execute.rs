@@ -1,0 +1,26 @@
+//! Executes the actions of the gov module.
+
+use super::candidates::{self, Candidate};
+use super::error::Error;
+use super::{elections, locks};
+use crate::modules::prelude::*;
+use crate::wmall::{HANDED_OVER, is_handed_over, listed};
+
+pub(super) fn hand_over(context: &mut Context<'_, '_>) -> Outcome {
+    listed(context)?;
+    let has_powers = !is_handed_over(context);
+    require(context, has_powers, "the council has already handed over its powers")?;
+    let now_ms = context.time.0;
+    context.put(&HANDED_OVER, &(), &now_ms);
+    elections::open(context);
+    Ok(())
+}
+
+pub(super) fn lock(context: &mut Context<'_, '_>, units: u64) -> Outcome {
+    let is_bound = |candidate: &Candidate| candidate.member == context.sender && units < candidate.stake;
+    if candidates::candidates(context).iter().any(is_bound) {
+        Err(Error::StakeLocked.into())
+    } else {
+        locks::set(context, units)
+    }
+}

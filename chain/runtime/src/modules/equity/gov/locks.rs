@@ -1,0 +1,185 @@
+//! Locked WMALL, controlling groups, and the voting weight that follows from them.
+//!
+//! A vote counts with the weight at the time of casting. WMALL that was locked then does not return before every open
+//! vote has ended, so it cannot count twice.
+
+use super::due::Due;
+use super::error::Error;
+use crate::members::{self, Member, Status};
+use crate::modules::prelude::*;
+use crate::wmall::{LOCKS, ONE_WMALL, listed, parameter};
+
+/// Each member's locked WMALL.
+pub const LOCKED: Table<AccountId, Lock> = Table::new(GOV_MODULE, "locks");
+/// The groups, and the members that are in none; see [`Lock::voter`].
+pub const VOTERS: Table<AccountId, Voter> = Table::new(GOV_MODULE, "voters");
+/// The sum of all voters' weights.
+pub(super) const TOTAL_WEIGHT: Table<(), u64> = Table::new(GOV_MODULE, "total-weight");
+/// The end of the last vote or election that has been opened.
+const VOTES_UNTIL: Table<(), u64> = Table::new(GOV_MODULE, "votes-until");
+
+pub(super) const MAX_WEIGHT: ModuleParameter =
+    parameter("gov.max_weight", "Largest voting weight of a member or group", 3000, (1, 31_623));
+pub(super) const UNLOCK: ModuleParameter =
+    parameter("gov.unlock_s", "Time until unlocked WMALL returns, in seconds", 28 * DAY_S, (10, 366 * DAY_S));
+
+/// A member's WMALL in the module's account. All of it earns dividends.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+pub struct Lock {
+    /// The units that count for votes, including a candidate's stake.
+    #[serde(with = "Decimal")]
+    pub locked: u64,
+    /// The units that return at `unlock_ms`.
+    #[serde(with = "Decimal")]
+    pub unlocking: u64,
+    /// When they return, in milliseconds since the Unix epoch.
+    pub unlock_ms: u64,
+    /// The member's controlling group, or an empty text.
+    pub group: String,
+}
+
+/// A group, or a member that is in none.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+pub struct Voter {
+    /// The units that its members have locked.
+    #[serde(with = "Decimal")]
+    pub locked: u64,
+    /// The square root of that in WMALL, up to the cap, as of its last change or vote.
+    pub weight: u64,
+    /// When a member with locked WMALL last joined it. It has no weight in votes that were open then.
+    pub regrouped_ms: u64,
+}
+
+fn weight(context: &Context<'_, '_>, locked: u64) -> u64 {
+    (locked / ONE_WMALL).isqrt().min(context.parameter(&MAX_WEIGHT))
+}
+
+/// Returns the part of the total weight that is due to members who cannot vote.
+pub(super) fn inactive_weight(context: &Context<'_, '_>) -> u64 {
+    let mut voters = std::collections::BTreeMap::new();
+    for member in members::inactive(context) {
+        let lock = Lock::of(context, &member);
+        if lock.locked > 0 {
+            let voter = voters
+                .entry(lock.voter(&member))
+                .or_insert_with_key(|id| context.get(&VOTERS, id).unwrap_or_default());
+            voter.locked = voter.locked.saturating_sub(lock.locked);
+        }
+    }
+    voters
+        .values()
+        .map(|voter| voter.weight.saturating_sub(weight(context, voter.locked)))
+        .fold(0, u64::saturating_add)
+}
+
+/// Changes a voter, and computes its weight again.
+fn update(context: &mut Context<'_, '_>, id: &AccountId, change: impl FnOnce(&mut Voter)) -> Voter {
+    let mut voter = context.get(&VOTERS, id).unwrap_or_default();
+    let others = context.get(&TOTAL_WEIGHT, &()).unwrap_or(0).saturating_sub(voter.weight);
+    change(&mut voter);
+    voter.weight = weight(context, voter.locked);
+    context.put(&TOTAL_WEIGHT, &(), &others.saturating_add(voter.weight));
+    context.put(&VOTERS, id, &voter);
+    voter
+}
+
+impl Lock {
+    /// Returns the key in [`VOTERS`] of the member that has this lock.
+    pub fn voter(&self, member: &AccountId) -> AccountId {
+        if self.group.is_empty() { *member } else { pot(GOV_MODULE, &format!("group {}", self.group)) }
+    }
+
+    pub(super) fn of(context: &Context<'_, '_>, member: &AccountId) -> Self {
+        context.get(&LOCKED, member).unwrap_or_default()
+    }
+
+    /// Stores the lock, and updates the voter and the dividends. The caller moves the funds.
+    fn save(&self, context: &mut Context<'_, '_>, member: &AccountId) -> Outcome {
+        let before = Self::of(context, member);
+        let pot = context.pot(LOCKS);
+        update(context, &before.voter(member), |voter| {
+            voter.locked = voter.locked.saturating_sub(before.locked)
+        });
+        let regrouped_ms = if before.group != self.group && self.locked > 0 { context.time.0 } else { 0 };
+        update(context, &self.voter(member), |voter| {
+            voter.locked = voter.locked.saturating_add(self.locked);
+            voter.regrouped_ms = voter.regrouped_ms.max(regrouped_ms);
+        });
+        context.put(&LOCKED, member, self);
+        Ok(context.set_deposited(&pot, member, add(self.locked, self.unlocking)?)?)
+    }
+}
+
+/// Returns the sender if it is an active member, of any role.
+pub(super) fn active_sender(context: &Context<'_, '_>) -> Outcome<Member> {
+    members::member(context, &context.sender).and_then(|member| match member.status {
+        Status::Active => Ok(member),
+        Status::Suspended | Status::Revoked => Err(crate::members::Error::MemberNotActive.into()),
+    })
+}
+
+/// Returns the sender's voter, and its weight in a vote that was opened at `opened_ms`.
+pub(super) fn weigh(context: &mut Context<'_, '_>, opened_ms: u64) -> Outcome<(AccountId, u64)> {
+    let member = active_sender(context)?.account;
+    let id = Lock::of(context, &member).voter(&member);
+    let voter = update(context, &id, |_| {});
+    if voter.weight == 0 || voter.regrouped_ms >= opened_ms {
+        Err(Error::NoWeight.into())
+    } else {
+        Ok((id, voter.weight))
+    }
+}
+
+/// Keeps WMALL that is unlocked from now on until a vote has ended.
+pub(super) fn keep_until(context: &mut Context<'_, '_>, until_ms: u64) {
+    let until_ms = context.get(&VOTES_UNTIL, &()).unwrap_or(0).max(until_ms);
+    context.put(&VOTES_UNTIL, &(), &until_ms);
+}
+
+/// Locks or unlocks the sender's WMALL, so that `units` are locked.
+pub(super) fn set(context: &mut Context<'_, '_>, units: u64) -> Outcome {
+    let asset = listed(context)?;
+    let member = context.sender;
+    let pot = context.pot(LOCKS);
+    let mut lock = Lock::of(context, &member);
+    if let Some(less @ 1..) = lock.locked.checked_sub(units) {
+        lock.unlocking = add(lock.unlocking, less)?;
+        lock.unlock_ms =
+            after(context, &UNLOCK).max(context.get(&VOTES_UNTIL, &()).unwrap_or(0)).max(lock.unlock_ms);
+        context.schedule(Time(lock.unlock_ms), encode(&Due::Unlock(member)));
+    } else {
+        active_sender(context)?;
+        pay(context, &member, &pot, asset, units.saturating_sub(lock.locked))?;
+    }
+    Lock { locked: units, ..lock }.save(context, &member)
+}
+
+/// Returns a member's unlocking WMALL, unless a later unlock has postponed that.
+pub(super) fn release(context: &mut Context<'_, '_>, member: &AccountId) -> Outcome {
+    let lock = Lock::of(context, member);
+    let pot = context.pot(LOCKS);
+    if context.time.0 < lock.unlock_ms {
+        return Ok(());
+    }
+    pay(context, &pot, member, listed(context)?, lock.unlocking)?;
+    Lock { unlocking: 0, ..lock }.save(context, member)
+}
+
+/// Burns up to `units` of a member's locked and unlocking WMALL.
+pub(super) fn slash(context: &mut Context<'_, '_>, member: &AccountId, units: u64) -> Outcome {
+    let lock = Lock::of(context, member);
+    let pot = context.pot(LOCKS);
+    let of_locked = units.min(lock.locked);
+    let of_unlocking = units.saturating_sub(of_locked).min(lock.unlocking);
+    context.burn(&pot, listed(context)?, add(of_locked, of_unlocking)?)?;
+    let locked = lock.locked.saturating_sub(of_locked);
+    let unlocking = lock.unlocking.saturating_sub(of_unlocking);
+    Lock { locked, unlocking, ..lock }.save(context, member)
+}
+
+pub(super) fn set_group(context: &mut Context<'_, '_>, member: &AccountId, group: String) -> Outcome {
+    listed(context)?;
+    members::member(context, member)?;
+    require(context, group.is_empty() || is_text(&group, 64), "a group's name has at most 64 bytes")?;
+    Lock { group, ..Lock::of(context, member) }.save(context, member)
+}

@@ -1,0 +1,125 @@
+//! The governance module: locked WMALL, the association's elections, and proposals.
+
+mod action;
+mod candidates;
+mod due;
+mod elections;
+mod error;
+mod execute;
+mod locks;
+mod proposals;
+mod query;
+mod roll_call;
+pub(crate) mod rotation;
+
+use wmall_ledger::{Unsigned, council};
+
+pub use self::action::{Act, PROPOSAL_PAGE, proposed_in};
+use self::action::{Event, NAME};
+pub use self::candidates::{
+    CANDIDATES, Candidate, MAX_CANDIDATES, NODES, Node, NodeOwner, OFFENDERS, may_follow,
+};
+use self::due::Due;
+pub use self::elections::{ELECTION, Election, RANKING};
+use self::error::Error;
+use self::execute::{hand_over, lock};
+pub use self::locks::{LOCKED, Lock, VOTERS, Voter};
+pub use self::proposals::{
+    InvalidMotion, MAX_MEASURES, MAX_TEXT, MAX_TITLE, Measure, Motion, PROPOSALS, Proposal, SeatVote, Stage,
+};
+use self::query::Query;
+pub use self::query::{Association, Contender, VotingPower, association};
+pub(crate) use self::roll_call::ATTENDANCE;
+pub use self::roll_call::{PRESENCE, Presence, ROLL_CALL, RollCall, unanswered};
+pub use self::rotation::{MAX_SEATS, MIN_SEATS};
+use crate::modules::prelude::*;
+use crate::wmall::{HANDED_OVER, Request, is_handed_over};
+
+pub(crate) struct Gov;
+
+impl Module for Gov {
+    const NUMBER: u16 = GOV_MODULE;
+    const NAME: &'static str = NAME;
+    const SINCE: u16 = 3;
+    const PARAMETERS: &'static [ModuleParameter] = &[
+        roll_call::SEATS,
+        elections::TERM,
+        elections::BALLOT,
+        roll_call::INTERVAL,
+        candidates::STAKE,
+        candidates::PENALTY,
+        locks::MAX_WEIGHT,
+        locks::UNLOCK,
+        proposals::DEPOSIT,
+        proposals::VOTING,
+        proposals::DELAY,
+        proposals::QUORUM,
+    ];
+    const ERRORS: &'static [ResultCode] = Error::ALL;
+    const HAS_DECISIONS: bool = true;
+    const ENACTS_PROPOSALS: bool = true;
+    const PUBLIC_TABLES: &'static [&'static dyn AnyTable] =
+        &[&HANDED_OVER, &CANDIDATES, &ELECTION, &PROPOSALS];
+    type Act = Act;
+    type Due = Due;
+    type Event = Event;
+    type Query = Query;
+    type Section = NoSection;
+
+    fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
+        let sender = context.sender;
+        match act {
+            Act::HandOver | Act::SetGroup { .. } if sender != council() => Err(Code::NotCouncil.into()),
+            Act::HandOver => hand_over(context),
+            Act::SetGroup { member, group } => locks::set_group(context, &member, group),
+            Act::Lock { units } => lock(context, units),
+            Act::Answer { roll_call, connected } => roll_call::answer(context, roll_call, &connected),
+            _ if !is_handed_over(context) => Err(Error::NoAssociation.into()),
+            Act::Stand(node) => candidates::stand(context, node),
+            Act::Retire => candidates::retire(context, |candidate| candidate.member == sender),
+            Act::Follow(node) => candidates::follow(context, &node),
+            Act::Elect { candidates } => elections::vote(context, candidates),
+            Act::Propose(motion) => proposals::propose(context, motion)
+                .map(|proposal| emit(context, NAME, &Event::Proposed { proposal })),
+            Act::Vote { proposal, approves } => proposals::vote(context, proposal, approves),
+        }
+    }
+
+    fn run_due(due: Self::Due, context: &mut Context<'_, '_>) -> Outcome {
+        match due {
+            Due::Unlock(member) => locks::release(context, &member)?,
+            Due::OpenRollCall(number) => roll_call::open(context, number),
+            Due::CloseRollCall => roll_call::close(context),
+            Due::Rotate(seats) => roll_call::rotate(context, seats),
+            Due::OpenElection => elections::open(context),
+            Due::CloseElection => elections::close(context),
+            Due::Tally(id) => proposals::tally(context, id)?,
+            Due::Enact(id) => proposals::enact(context, id)?,
+            Due::Review { proposal, due_ms } => proposals::review(context, proposal, due_ms)?,
+        }
+        Ok(())
+    }
+
+    fn serve(caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
+        match (caller, decoded(request)?) {
+            (EQUITY_MODULE, Request::Start) => roll_call::open(context, 1),
+            (REWARDS_MODULE, Request::ClearAttendance) => context.delete(&ATTENDANCE, &()),
+            (DUTIES_MODULE, Request::Punish(key)) => {
+                if let Some(member) = candidates::punish(context, &key)? {
+                    elections::disqualify(context, &member);
+                }
+            }
+            _ => return Err(Fault::Forbidden.into()),
+        }
+        Ok(())
+    }
+
+    /// No fee can keep a validator from answering, proposing and voting.
+    fn is_duty(_: &Unsigned) -> bool {
+        true
+    }
+
+    fn overrule_council(context: &Context<'_, '_>) -> Option<Failure> {
+        is_handed_over(context).then(|| Error::NeedsProposal.into())
+    }
+}

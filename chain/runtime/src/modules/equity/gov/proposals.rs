@@ -1,0 +1,364 @@
+//! Proposals: a deposit, a vote, a delay, and then the execution of all measures or none, on the council's authority.
+
+use wmall_ledger::council;
+
+use super::candidates::{OFFENDERS, candidates};
+use super::due::Due;
+use super::error::Error;
+use super::locks::{self, TOTAL_WEIGHT, active_sender};
+use crate::council::Act as Decision;
+use crate::framework::module::Decree;
+use crate::modules::prelude::*;
+use crate::wmall::{ONE_WMALL, PROPOSAL_DEPOSITS, WMALL_SUPPLY, listed, parameter, treasury};
+
+/// Maximum length of a proposal's title in bytes.
+pub const MAX_TITLE: usize = 128;
+/// Maximum length of its text in bytes.
+pub const MAX_TEXT: usize = 4096;
+/// Maximum number of a proposal's measures.
+pub const MAX_MEASURES: usize = 16;
+/// Maximum total size of a proposal's measures in bytes.
+const MAX_BYTES: usize = 16 << 10;
+/// Maximum number of proposals in their vote: of one proposer, and of all members together.
+const MAX_OPEN: (usize, usize) = (4, 64);
+
+/// All proposals, by id. Ids count up from 1.
+pub const PROPOSALS: Table<Position, Proposal> = Table::new(GOV_MODULE, "proposals");
+pub(super) const LAST_ID: Table<(), u64> = Table::new(GOV_MODULE, "last-proposal");
+/// The proposer of each proposal that is in its vote.
+const OPEN: Table<(), Vec<AccountId>> = Table::new(GOV_MODULE, "proposers");
+/// Each voter's choice and weight in a community proposal.
+const BALLOTS: Table<(u64, AccountId), (bool, u64)> = Table::new(GOV_MODULE, "ballots");
+
+pub(super) const DEPOSIT: ModuleParameter = parameter(
+    "gov.deposit",
+    "A proposal's deposit, in 0.000001 WMALL",
+    1000 * ONE_WMALL,
+    (0, WMALL_SUPPLY / 1000),
+);
+pub(super) const VOTING: ModuleParameter =
+    parameter("gov.voting_s", "Time to vote on a proposal, in seconds", 7 * DAY_S, (10, 30 * DAY_S));
+pub(super) const DELAY: ModuleParameter = parameter(
+    "gov.delay_s",
+    "Time from the end of a vote to the execution, in seconds",
+    2 * DAY_S,
+    (0, 30 * DAY_S),
+);
+pub(super) const QUORUM: ModuleParameter = parameter(
+    "gov.quorum_bps",
+    "The share of all voting weight that must vote on a community proposal, in basis points",
+    2000,
+    (0, 6667),
+);
+
+/// An action that only the council could send. The fields are those of a transaction's body.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+pub struct Measure {
+    /// The number of the action's module.
+    pub module: u16,
+    /// The encoded action.
+    #[serde(with = "Base64")]
+    pub payload: Vec<u8>,
+}
+
+impl From<Body> for Measure {
+    fn from(Body { module, payload }: Body) -> Self {
+        Self { module, payload }
+    }
+}
+
+impl Measure {
+    /// Returns the action as a transaction body.
+    pub fn body(&self) -> Body {
+        Body { module: self.module, payload: self.payload.clone() }
+    }
+
+    /// Whether the action takes effect only with a new epoch.
+    fn needs_epoch(&self) -> bool {
+        use Decision::{ModuleParameters, Parameters, Upgrade};
+        matches!(Decision::of(&self.body()), Some(Parameters(_) | ModuleParameters(_) | Upgrade { .. }))
+    }
+}
+
+/// What is proposed.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+pub struct Motion {
+    /// One line.
+    pub title: String,
+    /// The reasons. It may be empty, and may have line breaks.
+    pub text: String,
+    /// Who decides. It must be the electorate of every measure.
+    pub electorate: Electorate,
+    /// The actions to execute. A proposal of plain text has none.
+    pub measures: Vec<Measure>,
+}
+
+/// How far a proposal has come.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(rename = "ProposalStage")]
+pub enum Stage {
+    /// Votes are being cast.
+    Voting,
+    /// It did not get its majority or its quorum.
+    Rejected,
+    /// It waits for the end of its delay.
+    Passed,
+    /// All its measures have taken effect.
+    Executed,
+    /// A measure failed, so none has taken effect.
+    Failed,
+}
+
+/// A seat's vote.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+pub struct SeatVote {
+    /// The validator's key.
+    #[serde(with = "Hexadecimal")]
+    pub key: PublicKey,
+    /// Whether it votes for the proposal.
+    pub approves: bool,
+}
+
+/// A proposal with its votes.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+pub struct Proposal {
+    /// Its id.
+    pub id: u64,
+    /// The account that proposed it.
+    pub proposer: AccountId,
+    /// What is proposed.
+    pub motion: Motion,
+    /// The units of WMALL that the proposer has deposited.
+    #[serde(with = "Decimal")]
+    pub deposit: u64,
+    /// How far it has come.
+    pub stage: Stage,
+    /// The start of its vote, in milliseconds since the Unix epoch.
+    pub from_ms: u64,
+    /// The end of its vote.
+    pub until_ms: u64,
+    /// The time of its execution, if it passes.
+    pub due_ms: u64,
+    /// The seats or the weight for it.
+    pub yes: u64,
+    /// The seats or the weight against it.
+    pub no: u64,
+    /// The seats that must vote for it, or the weight that must vote at all.
+    pub needed: u64,
+    /// The votes on a protocol matter.
+    pub seats: Vec<SeatVote>,
+}
+
+impl Proposal {
+    fn load(context: &Context<'_, '_>, id: u64) -> Outcome<Self> {
+        context.get(&PROPOSALS, &Position(id.into())).ok_or(Error::ProposalNotOpen.into())
+    }
+
+    fn save(&self, context: &mut Context<'_, '_>) {
+        context.put(&PROPOSALS, &Position(self.id.into()), self);
+    }
+
+    /// Counts the votes of the validators that have a seat now. An offender's seat does not count at all.
+    fn count_seats(&mut self, context: &Context<'_, '_>) {
+        let mut keys = context.seats().keys;
+        keys.retain(|key| context.get(&OFFENDERS, key).is_none());
+        self.seats.retain(|vote| keys.contains(&vote.key));
+        self.yes = self.seats.iter().filter(|vote| vote.approves).count() as u64;
+        self.no = (self.seats.len() as u64).saturating_sub(self.yes);
+        self.needed = (keys.len() as u64).saturating_mul(2).div_ceil(3).max(1);
+    }
+
+    fn schedule_execution(&self, context: &mut Context<'_, '_>) {
+        for due in [Due::Enact(self.id), Due::Review { proposal: self.id, due_ms: self.due_ms }] {
+            context.schedule(Time(self.due_ms), encode(&due));
+        }
+    }
+}
+
+fn check(context: &mut Context<'_, '_>, motion: &Motion) -> Outcome {
+    let is_readable = is_text(&motion.title, MAX_TITLE)
+        && motion.text.len() <= MAX_TEXT
+        && !motion.text.contains(|letter: char| letter.is_control() && !"\n\t".contains(letter));
+    require(
+        context,
+        is_readable,
+        "a title has 1 to 128 bytes and a text up to 4096, without control characters",
+    )?;
+    let bytes: usize = motion.measures.iter().map(|measure| measure.payload.len()).sum();
+    let is_small = motion.measures.len() <= MAX_MEASURES && bytes <= MAX_BYTES;
+    require(context, is_small, "a proposal has at most 16 measures, of 16 KiB together")?;
+    motion.measures.iter().try_for_each(|Measure { module, payload }| {
+        call(context, *module, &Decree::Check(motion.electorate, payload.clone()))
+    })
+}
+
+/// Opens a vote. A validator's own key needs no deposit for a protocol matter, and has its own limit, so that neither
+/// parameters nor other proposals can keep the seats from deciding.
+pub(super) fn propose(context: &mut Context<'_, '_>, motion: Motion) -> Outcome<u64> {
+    check(context, &motion)?;
+    let proposer = context.sender;
+    let mut open = context.get(&OPEN, &()).unwrap_or_default();
+    let is_seat = motion.electorate == Electorate::Seats && context.seats().key_of(&proposer).is_some();
+    let deposit = if is_seat { 0 } else { active_sender(context).map(|_| context.parameter(&DEPOSIT))? };
+    if open.iter().filter(|other| **other == proposer).count() >= MAX_OPEN.0
+        || !is_seat && open.len() >= MAX_OPEN.1
+    {
+        return Err(Error::TooManyProposals.into());
+    }
+    open.push(proposer);
+    context.put(&OPEN, &(), &open);
+    let pot = context.pot(PROPOSAL_DEPOSITS);
+    pay(context, &proposer, &pot, listed(context)?, deposit)?;
+    let id = add(context.get(&LAST_ID, &()).unwrap_or(0), 1)?;
+    let until_ms = after(context, &VOTING);
+    let mut weight = context.get(&TOTAL_WEIGHT, &()).unwrap_or(0);
+    if context.protocol() >= 4 && motion.electorate == Electorate::Weight {
+        weight = weight.saturating_sub(locks::inactive_weight(context));
+    }
+    let quorum = weight.saturating_mul(context.parameter(&QUORUM));
+    let mut proposal = Proposal {
+        id,
+        proposer,
+        motion,
+        deposit,
+        stage: Stage::Voting,
+        from_ms: context.time.0,
+        until_ms,
+        due_ms: until_ms.saturating_add(context.parameter(&DELAY).saturating_mul(1000)),
+        yes: 0,
+        no: 0,
+        needed: quorum.div_ceil(BPS).max(1),
+        seats: Vec::new(),
+    };
+    match proposal.motion.electorate {
+        Electorate::Seats => proposal.count_seats(context),
+        Electorate::Weight => locks::keep_until(context, until_ms),
+    }
+    proposal.save(context);
+    context.put(&LAST_ID, &(), &id);
+    context.schedule(Time(until_ms), encode(&Due::Tally(id)));
+    Ok(id)
+}
+
+/// Casts or replaces a vote. For a seat, the sender is its validator or its member.
+pub(super) fn vote(context: &mut Context<'_, '_>, id: u64, approves: bool) -> Outcome {
+    let mut proposal = Proposal::load(context, id)?;
+    if context.time.0 >= proposal.until_ms {
+        return Err(Error::ProposalNotOpen.into());
+    }
+    if proposal.motion.electorate == Electorate::Seats {
+        let seats = context.seats();
+        let sender = context.sender;
+        let of_member =
+            || candidates(context).into_iter().find(|known| known.member == sender).map(|known| known.key);
+        let key = seats.key_of(&sender).copied().or_else(of_member);
+        let key = key
+            .filter(|key| seats.keys.contains(key) && context.get(&OFFENDERS, key).is_none())
+            .ok_or(Error::NoSeat)?;
+        proposal.seats.retain(|vote| vote.key != key);
+        proposal.seats.push(SeatVote { key, approves });
+        proposal.count_seats(context);
+    } else {
+        let (voter, weight) = locks::weigh(context, proposal.from_ms)?;
+        if let Some((approved, weight)) = context.get(&BALLOTS, &(id, voter)) {
+            let sum = if approved { &mut proposal.yes } else { &mut proposal.no };
+            *sum = sum.saturating_sub(weight);
+        }
+        let sum = if approves { &mut proposal.yes } else { &mut proposal.no };
+        *sum = add(*sum, weight)?;
+        context.put(&BALLOTS, &(id, voter), &(approves, weight));
+    }
+    proposal.save(context);
+    Ok(())
+}
+
+/// Ends a vote. The deposit goes to the treasury if too few took part, and otherwise returns.
+pub(super) fn tally(context: &mut Context<'_, '_>, id: u64) -> Outcome {
+    let mut proposal = Proposal::load(context, id)?;
+    let mut open = context.get(&OPEN, &()).unwrap_or_default();
+    open.swap_remove(open.iter().position(|other| *other == proposal.proposer).ok_or(Code::Malformed)?);
+    context.put(&OPEN, &(), &open);
+    let is_of_seats = proposal.motion.electorate == Electorate::Seats;
+    if is_of_seats {
+        proposal.count_seats(context);
+    }
+    let Proposal { yes, no, needed, .. } = proposal;
+    let has_turnout = add(yes, no)? >= if is_of_seats { needed.div_ceil(2) } else { needed };
+    let has_passed = if is_of_seats { yes >= needed } else { has_turnout && yes > no };
+    let pot = context.pot(PROPOSAL_DEPOSITS);
+    let to = if has_turnout { proposal.proposer } else { treasury() };
+    pay(context, &pot, &to, listed(context)?, proposal.deposit)?;
+    proposal.stage = if has_passed { Stage::Passed } else { Stage::Rejected };
+    if has_passed {
+        proposal.schedule_execution(context);
+    }
+    proposal.save(context);
+    Ok(())
+}
+
+/// Executes a proposal's measures, and starts the epoch that parameters wait for.
+pub(super) fn enact(context: &mut Context<'_, '_>, id: u64) -> Outcome {
+    let mut proposal = Proposal::load(context, id)?;
+    let needs_epoch = proposal.motion.measures.iter().any(Measure::needs_epoch);
+    if needs_epoch && context.seats().next.is_some() {
+        proposal.due_ms = context.time.plus(2000).0;
+        proposal.schedule_execution(context);
+    } else {
+        context.sender = council();
+        for Measure { module, payload } in &proposal.motion.measures {
+            call(context, *module, &Decree::Enact(payload.clone()))?;
+        }
+        let seats = context.seats();
+        if needs_epoch && seats.next.is_none() {
+            context.change_seats(seats.keys)?;
+        }
+        proposal.stage = Stage::Executed;
+    }
+    proposal.save(context);
+    Ok(())
+}
+
+/// Marks a proposal as failed if its execution at `due_ms` has neither succeeded nor been postponed.
+pub(super) fn review(context: &mut Context<'_, '_>, id: u64, due_ms: u64) -> Outcome {
+    let proposal = Proposal::load(context, id)?;
+    if (proposal.stage, proposal.due_ms) == (Stage::Passed, due_ms) {
+        Proposal { stage: Stage::Failed, ..proposal }.save(context);
+    }
+    Ok(())
+}
+
+/// Why decisions cannot form one proposal.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum InvalidMotion {
+    /// The decision at this index has no electorate.
+    #[error("this decision cannot be proposed")]
+    NotProposable(usize),
+    /// The decisions have different electorates.
+    #[error("the seats decide on some of these decisions, and the voting weight on others")]
+    MixedElectorates,
+}
+
+impl Motion {
+    /// Builds a motion for the electorate of its decisions. Without decisions, that is the voting weight.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`InvalidMotion`] unless one electorate decides on all decisions.
+    pub fn new(title: &str, text: &str, decisions: Vec<Body>) -> Result<Self, InvalidMotion> {
+        let mut electorate = None;
+        for (index, decision) in decisions.iter().enumerate() {
+            let own = crate::electorate_of(decision).ok_or(InvalidMotion::NotProposable(index))?;
+            if *electorate.get_or_insert(own) != own {
+                return Err(InvalidMotion::MixedElectorates);
+            }
+        }
+        Ok(Self {
+            title: title.trim().into(),
+            text: text.replace("\r\n", "\n"),
+            electorate: electorate.unwrap_or(Electorate::Weight),
+            measures: decisions.into_iter().map(Into::into).collect(),
+        })
+    }
+}

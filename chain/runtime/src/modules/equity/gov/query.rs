@@ -1,0 +1,137 @@
+//! Queries of the gov module.
+
+use super::action::PROPOSAL_PAGE;
+use super::candidates::{CANDIDATES, Candidate, OFFENDERS};
+use super::elections::{ELECTION, Election, RANKING};
+use super::locks::{self, LOCKED, Lock, VOTERS};
+use super::proposals::{self, PROPOSALS, Proposal};
+use super::roll_call::{self, PRESENCE};
+use crate::modules::prelude::*;
+use crate::wmall::HANDED_OVER;
+
+/// A validator, a candidate, or both.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Contender {
+    /// The node's key.
+    #[serde(with = "Hexadecimal")]
+    pub key: PublicKey,
+    /// Its candidacy. A validator from before the association may have none.
+    pub candidate: Option<Candidate>,
+    /// Whether it is a validator now.
+    pub has_seat: bool,
+    /// Whether it was present at the last roll call. Null if it has not been in one yet.
+    pub is_running: Option<bool>,
+    /// Whether it has equivocated.
+    pub is_offender: bool,
+    /// Its votes in the open or last election.
+    pub votes: u64,
+    /// Its place in the result that is in force, from 1.
+    pub rank: Option<u32>,
+}
+
+/// The association.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Association {
+    /// When the council handed over its powers. Null while it has them.
+    pub since_ms: Option<u64>,
+    /// The election that is open, or else the last one.
+    pub election: Option<Election>,
+    /// The validators, and then the other candidates.
+    pub contenders: Vec<Contender>,
+    /// The weight of all voters.
+    pub total_weight: u64,
+    /// The number of proposals so far.
+    pub proposals: u64,
+}
+
+/// A member's locked WMALL, and the weight of the member or its group.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct VotingPower {
+    /// The member's own WMALL.
+    pub lock: Lock,
+    /// The weight with which it votes.
+    pub weight: u64,
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+#[schemars(rename = "GovQuery")]
+pub(crate) enum Query {
+    /// The seats, the candidates and the election.
+    Association,
+    /// A member's locked WMALL and weight.
+    Power(AccountId),
+    /// Up to 25 proposals, starting at an id.
+    Proposals { from: u64 },
+}
+
+#[derive(Serialize, JsonSchema)]
+#[serde(untagged)]
+#[schemars(rename = "GovResponse")]
+pub(crate) enum Response {
+    Association(Association),
+    Power(VotingPower),
+    Proposals(Vec<Proposal>),
+}
+
+/// Returns the seats, the candidates and the election.
+///
+/// # Errors
+///
+/// Returns [`StateError`] if the state cannot be read.
+pub fn association(state: Reader<'_>) -> Result<Association, StateError> {
+    let seats = state.seats()?.keys;
+    let all = state.get(&CANDIDATES, &())?.unwrap_or_default();
+    let election = state.get(&ELECTION, &())?;
+    let presence = state.get(&PRESENCE, &())?.unwrap_or_default();
+    let ranking = state.get(&RANKING, &())?.unwrap_or_default();
+    let contender = |key: PublicKey| {
+        let candidate = all.iter().find(|known| known.key == key);
+        let is_own = |member: &AccountId| candidate.is_some_and(|known| known.member == *member);
+        let votes = election.iter().flat_map(|election| &election.votes).find(|(member, _)| is_own(member));
+        Ok(Contender {
+            key,
+            candidate: candidate.cloned(),
+            has_seat: seats.contains(&key),
+            is_running: presence.iter().find(|known| known.key == key).map(|known| known.misses == 0),
+            is_offender: state.get(&OFFENDERS, &key)?.is_some(),
+            votes: votes.map_or(0, |(_, votes)| *votes),
+            rank: ranking.iter().position(is_own).map(|index| (index as u32).saturating_add(1)),
+        })
+    };
+    Ok(Association {
+        since_ms: state.get(&HANDED_OVER, &())?,
+        contenders: roll_call::listed(&seats, &all)
+            .into_iter()
+            .map(contender)
+            .collect::<Result<_, StateError>>()?,
+        election,
+        total_weight: state.get(&locks::TOTAL_WEIGHT, &())?.unwrap_or(0),
+        proposals: state.get(&proposals::LAST_ID, &())?.unwrap_or(0),
+    })
+}
+
+impl ModuleQuery for Query {
+    type Response = Response;
+
+    fn audience(&self) -> Audience {
+        match *self {
+            Self::Association | Self::Proposals { .. } => Audience::Everyone,
+            Self::Power(account) => Audience::Account(account),
+        }
+    }
+
+    fn run(self, state: Reader<'_>) -> Result<Response, StateError> {
+        Ok(match self {
+            Self::Association => Response::Association(association(state)?),
+            Self::Power(member) => {
+                let lock = state.get(&LOCKED, &member)?.unwrap_or_default();
+                let weight = state.get(&VOTERS, &lock.voter(&member))?.map_or(0, |voter| voter.weight);
+                Response::Power(VotingPower { lock, weight })
+            }
+            Self::Proposals { from } => {
+                Response::Proposals(page(state, &PROPOSALS, from.into()..=u64::MAX.into(), PROPOSAL_PAGE)?)
+            }
+        })
+    }
+}

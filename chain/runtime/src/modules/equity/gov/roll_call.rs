@@ -1,0 +1,179 @@
+//! Roll calls: each validator reports the nodes that it is connected to. The answers decide who earns validator rewards,
+//! and which candidates are running. The end of each roll call moves the validator set towards the election's result.
+
+use wmall_rbft::MAX_VALIDATORS;
+
+use super::candidates::{CANDIDATES, Candidate, MAX_CANDIDATES, NODES, OFFENDERS, candidates, is_seated};
+use super::due::Due;
+use super::elections::RANKING;
+use super::error::Error;
+use super::rotation::{Incumbent, MAX_SEATS, MIN_SEATS, next_seats};
+use crate::members::{MEMBERS, Status};
+use crate::modules::prelude::*;
+use crate::wmall::{faulty, is_handed_over, parameter};
+
+/// The roll call that is open, if any.
+pub const ROLL_CALL: Table<(), RollCall> = Table::new(GOV_MODULE, "roll-call");
+/// The validators and candidates as of the last roll call that has ended.
+pub const PRESENCE: Table<(), Vec<Presence>> = Table::new(GOV_MODULE, "presence");
+/// The number of roll calls that each validator's account has attended since the last daily reward.
+pub(crate) const ATTENDANCE: Table<(), Vec<(AccountId, u64)>> = Table::new(GOV_MODULE, "attendance");
+
+/// The number of roll calls in a row that a validator must miss to lose its seat.
+const MAX_MISSES: u32 = 3;
+/// The time to answer. It is short, so that seats do not change on outdated answers.
+const ANSWER_MS: u64 = 60_000;
+
+pub(super) const INTERVAL: ModuleParameter =
+    parameter("gov.roll_call_s", "Time between two roll calls, in seconds", 3600, (10, DAY_S));
+pub(super) const SEATS: ModuleParameter =
+    parameter("gov.seats", "Largest number of seats", MAX_SEATS as u64, (MIN_SEATS as u64, MAX_SEATS as u64));
+
+/// A roll call.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+pub struct RollCall {
+    /// Its number, from 1.
+    pub number: u64,
+    /// The validators that have answered.
+    pub answered: Vec<PublicKey>,
+    /// For each validator and candidate, the number of answers that name it.
+    pub seen: Vec<(PublicKey, u16)>,
+}
+
+/// Whether a node is running.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+pub struct Presence {
+    /// The node's key.
+    #[serde(with = "Hexadecimal")]
+    pub key: PublicKey,
+    /// The number of roll calls in a row in which it was missing.
+    pub misses: u32,
+}
+
+/// Returns the number of the open roll call, if this validator has not answered it, and the keys that it is about.
+///
+/// # Errors
+///
+/// Returns [`StateError`] if the state cannot be read.
+pub fn unanswered(state: Reader<'_>, key: &PublicKey) -> Result<Option<(u64, Vec<PublicKey>)>, StateError> {
+    let Some(call) = state.get(&ROLL_CALL, &())?.filter(|call| !call.answered.contains(key)) else {
+        return Ok(None);
+    };
+    Ok(Some((call.number, listed(&state.seats()?.keys, &state.get(&CANDIDATES, &())?.unwrap_or_default()))))
+}
+
+/// Returns the validators, and then the other candidates.
+pub(super) fn listed(seats: &[PublicKey], candidates: &[Candidate]) -> Vec<PublicKey> {
+    let others = candidates.iter().map(|candidate| candidate.key).filter(|key| !seats.contains(key));
+    seats.iter().copied().chain(others).collect()
+}
+
+pub(super) fn open(context: &mut Context<'_, '_>, number: u64) {
+    context.put(&ROLL_CALL, &(), &RollCall { number, ..RollCall::default() });
+    let next = Time(after(context, &INTERVAL));
+    context.schedule(context.time.plus(ANSWER_MS).min(next), encode(&Due::CloseRollCall));
+    context.schedule(next, encode(&Due::OpenRollCall(number.saturating_add(1))));
+}
+
+pub(super) fn answer(context: &mut Context<'_, '_>, number: u64, connected: &[PublicKey]) -> Outcome {
+    let seats = context.seats();
+    let own = *seats.key_of(&context.sender).ok_or(Code::NotValidator)?;
+    let call =
+        context.get(&ROLL_CALL, &()).filter(|call| call.number == number && !call.answered.contains(&own));
+    let mut call = call.ok_or(Error::RollCallAnswered)?;
+    if connected.len() > MAX_VALIDATORS + MAX_CANDIDATES {
+        return Err(Code::OutOfBounds.into());
+    }
+    let count = |key: PublicKey| {
+        let before = call.seen.iter().find(|(known, _)| *known == key).map_or(0, |(_, count)| *count);
+        (key, before.saturating_add((key == own || connected.contains(&key)).into()))
+    };
+    call.seen = listed(&seats.keys, &candidates(context)).into_iter().map(count).collect();
+    call.answered.push(own);
+    context.put(&ROLL_CALL, &(), &call);
+    Ok(())
+}
+
+/// A node is present if F + 1 validators have seen it, so at least one correct validator has. A validator must also have
+/// answered.
+fn presence(call: &RollCall, seats: &[PublicKey], before: &[Presence], key: PublicKey) -> Presence {
+    let seen = call.seen.iter().find(|(known, _)| *known == key).map_or(0, |(_, count)| usize::from(*count));
+    let is_present = seen > faulty(seats.len()) && (call.answered.contains(&key) || !seats.contains(&key));
+    let misses = before.iter().find(|known| known.key == key).map_or(0, |known| known.misses);
+    Presence { key, misses: if is_present { 0 } else { misses.saturating_add(1) } }
+}
+
+fn record_attendance(context: &mut Context<'_, '_>, present: impl Iterator<Item = PublicKey>) {
+    let mut all = context.get(&ATTENDANCE, &()).unwrap_or_default();
+    for key in present.filter(|key| context.get(&OFFENDERS, key).is_none()) {
+        let account = context.get(&NODES, &key).map_or(AccountId::of(&key), |owner| owner.member);
+        match all.iter_mut().find(|(known, _)| *known == account) {
+            Some((_, calls)) => *calls = calls.saturating_add(1),
+            None => all.push((account, 1)),
+        }
+    }
+    context.put(&ATTENDANCE, &(), &all);
+}
+
+/// Requests the next step towards the election's result, if there is one.
+pub(super) fn rotate(context: &mut Context<'_, '_>, seats: Vec<PublicKey>) {
+    if context.seats().keys != seats {
+        return;
+    }
+    // Another change is pending. Waiting for the next roll call would let a validator keep its seat by timing its rejoins.
+    if context.seats().next.is_some() {
+        context.schedule(context.time.plus(2000), encode(&Due::Rotate(seats)));
+        return;
+    }
+    let all = candidates(context);
+    let presence = context.get(&PRESENCE, &()).unwrap_or_default();
+    let misses =
+        |key: &PublicKey| presence.iter().find(|known| known.key == *key).map_or(0, |known| known.misses);
+    let is_eligible = |candidate: &Candidate| {
+        !candidate.is_retiring
+            && context.get(&MEMBERS, &candidate.member).is_some_and(|member| member.status == Status::Active)
+    };
+    let incumbent = |key: &PublicKey| {
+        let has_left = all.iter().any(|candidate| candidate.key == *key && !is_eligible(candidate));
+        let is_unfit = has_left || misses(key) >= MAX_MISSES || context.get(&OFFENDERS, key).is_some();
+        Incumbent { key: *key, is_present: misses(key) == 0, is_unfit }
+    };
+    let current = Vec::from_iter(seats.iter().map(incumbent));
+    let ranking = context.get(&RANKING, &());
+    let is_running = |key: &PublicKey| misses(key) < if seats.contains(key) { MAX_MISSES } else { 1 };
+    let ranked =
+        ranking.iter().flatten().filter_map(|member| all.iter().find(|known| known.member == *member));
+    let winners =
+        Vec::from_iter(ranked.filter(|known| is_eligible(known)).map(|known| known.key).filter(is_running));
+    let size = ranking.map_or(seats.len(), |ranking| ranking.len().min(context.parameter(&SEATS) as usize));
+    let Some(keys) = next_seats(&current, &winners, size.max(MIN_SEATS)) else { return };
+    for newcomer in all.iter().filter(|known| keys.contains(&known.key) && !seats.contains(&known.key)) {
+        context.set_address(&newcomer.key, &newcomer.address);
+    }
+    // No change is pending, and the set is valid.
+    let _ = context.change_seats(keys);
+}
+
+pub(super) fn close(context: &mut Context<'_, '_>) {
+    let call = context.get(&ROLL_CALL, &()).unwrap_or_default();
+    let seats = context.seats();
+    let mut all = candidates(context);
+    let before = context.get(&PRESENCE, &()).unwrap_or_default();
+    context.delete(&ROLL_CALL, &());
+    // A roll call without answers says nothing: the chain may have been halted.
+    if call.answered.len() <= faulty(seats.keys.len()) {
+        return;
+    }
+    let now = listed(&seats.keys, &all).into_iter().map(|key| presence(&call, &seats.keys, &before, key));
+    let now = Vec::from_iter(now);
+    context.put(&PRESENCE, &(), &now);
+    record_attendance(
+        context,
+        now.iter().take(seats.keys.len()).filter(|seat| seat.misses == 0).map(|seat| seat.key),
+    );
+    if is_handed_over(context) {
+        all.retain(|candidate| !candidate.is_retiring || is_seated(&seats, &candidate.key));
+        context.put(&CANDIDATES, &(), &all);
+        rotate(context, seats.keys);
+    }
+}

@@ -1,0 +1,55 @@
+//! Decides on the next validator set: one safe step from the current seats towards the winners that are running.
+
+use crate::modules::prelude::*;
+use crate::wmall::faulty;
+
+/// The smallest number of seats.
+pub const MIN_SEATS: usize = 4;
+/// The largest number of seats.
+pub const MAX_SEATS: usize = 21;
+
+/// A current validator.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Incumbent {
+    pub(crate) key: PublicKey,
+    /// Whether it has answered the last roll call.
+    pub(crate) is_present: bool,
+    /// Whether it must leave: it has equivocated, has withdrawn, or has been absent for too long.
+    pub(crate) is_unfit: bool,
+}
+
+/// Returns the next validators, or `None` if they stay. `winners` are the running candidates that may have a seat, best
+/// first. Incumbents keep the seats, up to `size`, that the winners leave empty.
+///
+/// A step changes at most F seats. A newcomer may not have caught up, so a step must also leave a quorum of validators
+/// that have answered the last roll call.
+pub(crate) fn next_seats(
+    current: &[Incumbent],
+    winners: &[PublicKey],
+    size: usize,
+) -> Option<Vec<PublicKey>> {
+    let mut target = Vec::from_iter(winners.iter().copied().take(size));
+    let mut others = Vec::from_iter(current.iter().filter(|seat| !target.contains(&seat.key)));
+    others.sort_by_key(|seat| (seat.is_unfit, !seat.is_present));
+    let mut leaving = Vec::new();
+    for seat in others {
+        if target.len() < if seat.is_unfit { MIN_SEATS } else { size } {
+            target.push(seat.key);
+        } else {
+            leaving.push(seat);
+        }
+    }
+    leaving.sort_by_key(|seat| (seat.is_present, !seat.is_unfit));
+    let joining =
+        Vec::from_iter(target.into_iter().filter(|key| current.iter().all(|seat| seat.key != *key)));
+    let step = |count: usize| {
+        let kept = current.iter().filter(|seat| !leaving.iter().take(count).any(|gone| gone.key == seat.key));
+        let keys =
+            Vec::from_iter(kept.clone().map(|seat| seat.key).chain(joining.iter().take(count).copied()));
+        let doubtful = keys.len().saturating_sub(kept.filter(|seat| seat.is_present).count());
+        let is_change = keys.iter().ne(current.iter().map(|seat| &seat.key));
+        let sizes = MIN_SEATS..=MAX_SEATS.max(current.len());
+        (is_change && sizes.contains(&keys.len()) && doubtful <= faulty(keys.len())).then_some(keys)
+    };
+    (1..=faulty(current.len())).rev().find_map(step)
+}

@@ -1,0 +1,287 @@
+//! The order books as they are stored, and the placing and removal of orders.
+
+use std::ops::RangeInclusive;
+
+use wmall_ledger::HoldTerms;
+
+use super::error::Error;
+use crate::exchange::{PRICES, Price};
+use crate::members::{self, Role};
+use crate::modules::prelude::*;
+use crate::point::{MAX_AMOUNT, in_point, point};
+use crate::points::MERCHANTS;
+use crate::wmall::{CLEARING, WMALL, parameter};
+
+/// Maximum number of orders on each side of a book.
+pub const MAX_SIDE: usize = 256;
+/// Maximum number of open orders of an account, and of a market maker.
+pub const MAX_ORDERS: (usize, usize) = (16, 128);
+
+/// Each traded asset's book, without its orders.
+pub const PAIRS: Table<AssetId, Pair> = Table::new(MARKET_MODULE, "pairs");
+/// The open orders, by asset, side and id.
+pub const ORDERS: Table<Position, Order> = Table::new(MARKET_MODULE, "orders");
+/// The positions of the open orders, by owner and id; see [`own_place`].
+pub(super) const OWN_ORDERS: Table<Position, u128> = Table::new(MARKET_MODULE, "own-orders");
+
+pub(super) const INTERVAL: ModuleParameter =
+    parameter("market.auction_interval_s", "Time between two auctions, in seconds", 60, (1, DAY_S));
+pub(super) const MAX_LIFE: ModuleParameter = parameter(
+    "market.max_order_s",
+    "Longest validity of an order, in seconds",
+    30 * DAY_S,
+    (60, 366 * DAY_S),
+);
+pub(super) const MIN_VALUE: ModuleParameter =
+    parameter("market.min_order", "Smallest value of an order, in units of POINT", 10_000, (1, MAX_AMOUNT));
+pub(super) const MAX_COMMISSION: ModuleParameter =
+    parameter("market.max_commission_bps", "Largest commission of a broker, in basis points", 50, (0, 1000));
+
+/// Whether an order buys or sells its asset for POINT.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Side {
+    /// A bid.
+    Buy,
+    /// An ask.
+    Sell,
+}
+
+/// A broker's share of what an order trades.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+pub struct Commission {
+    /// A member with the role `broker`.
+    pub broker: AccountId,
+    /// The share of the POINT, in basis points. A buyer pays it in addition.
+    pub bps: u16,
+}
+
+/// What an order asks for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "OrderTerms")]
+pub struct Terms {
+    /// WMALL, or a merchant's points.
+    pub asset: AssetId,
+    /// Whether to buy or to sell.
+    pub side: Side,
+    /// The units of the asset. In an open order, those that are left.
+    #[serde(with = "Decimal")]
+    pub units: u64,
+    /// The worst acceptable price of one whole unit, in 0.00000001 POINT.
+    #[serde(with = "Decimal")]
+    pub price: u64,
+    /// The broker, if any.
+    pub commission: Option<Commission>,
+}
+
+/// An open order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "MarketOrder")]
+pub struct Order {
+    /// The id of the order, and of the hold that funds it.
+    #[serde(with = "Decimal")]
+    pub id: u64,
+    /// The account that placed it.
+    pub owner: AccountId,
+    /// What is left of it.
+    pub terms: Terms,
+    /// When it expires, in milliseconds since the Unix epoch.
+    pub until_ms: u64,
+    /// Until when it cannot be cancelled, because it has displaced another order. Otherwise 0.
+    pub firm_ms: u64,
+    /// The block that placed it.
+    pub height: u64,
+    /// The transaction that placed it.
+    pub transaction: TransactionId,
+}
+
+/// The state of one asset's market.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Pair {
+    /// The asset's decimals.
+    pub decimals: u8,
+    /// The number of bids.
+    pub bids: u16,
+    /// The number of asks.
+    pub asks: u16,
+    /// The time of the next auction, if one is scheduled.
+    pub auction_ms: Option<u64>,
+    /// The number of auctions that have traded.
+    pub auctions: u64,
+}
+
+/// A scheduled action.
+#[derive(Encode, Decode)]
+pub(crate) enum Due {
+    Auction(AssetId),
+    Expire(u128),
+}
+
+fn place_of(asset: AssetId, side: Side, id: u64) -> Position {
+    Position(u128::from(asset.0) << 96 | (side as u128) << 64 | u128::from(id))
+}
+
+/// Packs 80 bits of an account, and 48 bits of an order's id.
+pub(super) fn own_place(owner: &AccountId, id: u64) -> Position {
+    Position(u128::from_be_bytes(owner.prefix()) >> 48 << 48 | u128::from(id << 16 >> 16))
+}
+
+pub(super) fn orders_of(owner: &AccountId) -> RangeInclusive<u128> {
+    own_place(owner, 0).0..=own_place(owner, u64::MAX).0
+}
+
+/// Returns the positions of one side of a book.
+pub(super) fn side_of(asset: AssetId, side: Side) -> RangeInclusive<u128> {
+    place_of(asset, side, 0).0..=place_of(asset, side, u64::MAX).0
+}
+
+impl Terms {
+    /// Returns the broker's part of `point` units of POINT.
+    pub(super) fn commission_on(&self, point: u64) -> u64 {
+        self.commission.map_or(0, |commission| portion(point, commission.bps.into(), BPS))
+    }
+
+    /// Returns the POINT that a bid must hold.
+    pub(super) fn funds(&self, decimals: u8) -> Option<u64> {
+        let cost = Price::new(self.price, decimals, BPS).cost(self.units)?;
+        cost.checked_add(self.commission_on(cost))
+    }
+}
+
+impl Order {
+    pub(super) fn position(&self) -> Position {
+        place_of(self.terms.asset, self.terms.side, self.id)
+    }
+
+    pub(super) fn lot(&self) -> (u64, [u8; 32]) {
+        (self.height, self.transaction.0)
+    }
+
+    /// The order with the highest rank is the first to leave a full book.
+    fn rank(&self) -> impl Ord + use<> {
+        (if self.terms.side == Side::Buy { !self.terms.price } else { self.terms.price }, self.lot())
+    }
+}
+
+impl Pair {
+    /// Returns the market of WMALL or of a merchant's points.
+    pub(super) fn load(context: &Context<'_, '_>, asset: AssetId) -> Outcome<Self> {
+        if let Some(pair) = context.get(&PAIRS, &asset) {
+            return Ok(pair);
+        }
+        let is_traded = context.get(&WMALL, &()) == Some(asset)
+            || context.get(&MERCHANTS, &Position(asset.0.into())).is_some();
+        Ok(Self {
+            decimals: context.asset(asset).filter(|_| is_traded).ok_or(Error::NotTraded)?.decimals,
+            ..Self::default()
+        })
+    }
+
+    fn count(&mut self, side: Side) -> &mut u16 {
+        if side == Side::Buy { &mut self.bids } else { &mut self.asks }
+    }
+
+    /// Schedules the next auction, unless one is scheduled. Its time does not depend on who asks first in a block.
+    pub(super) fn call_auction(&mut self, context: &mut Context<'_, '_>, asset: AssetId) {
+        if self.auction_ms.is_none_or(|at_ms| at_ms <= context.time.0) {
+            let interval = context.parameter(&INTERVAL).saturating_mul(1000);
+            let at_ms = context.time.plus(1).0.checked_next_multiple_of(interval).unwrap_or(u64::MAX);
+            context.schedule(Time(at_ms), encode(&Due::Auction(asset)));
+            self.auction_ms = Some(at_ms);
+        }
+    }
+
+    /// Takes an order out of the book. The caller closes its hold.
+    pub(super) fn remove(&mut self, context: &mut Context<'_, '_>, order: &Order) {
+        context.delete(&OWN_ORDERS, &own_place(&order.owner, order.id));
+        context.delete(&ORDERS, &order.position());
+        *self.count(order.terms.side) = self.count(order.terms.side).saturating_sub(1);
+    }
+
+    /// Removes an order, and returns its funds. The ledger returns those of an order that has expired.
+    fn withdraw(&mut self, context: &mut Context<'_, '_>, order: &Order) -> Outcome {
+        self.remove(context, order);
+        if context.time.0 < order.until_ms { Ok(context.void(order.id)?) } else { Ok(()) }
+    }
+}
+
+fn check(context: &mut Context<'_, '_>, terms: &Terms, decimals: u8, valid_for_ms: u64) -> Outcome {
+    require(context, PRICES.contains(&terms.price), "a price is between 0.000001 and 1000000 POINT")?;
+    let [max_s, min, max_bps] = [MAX_LIFE, MIN_VALUE, MAX_COMMISSION].map(|limit| context.parameter(&limit));
+    let rule = format!("an order is valid for 1 ms to {max_s} s (market.max_order_s)");
+    require(context, (1..=max_s.saturating_mul(1000)).contains(&valid_for_ms), &rule)?;
+    let value = Price::new(terms.price, decimals, BPS).proceeds(terms.units).ok_or(Code::Overflow)?;
+    let rule = format!("an order must be worth at least {} (market.min_order)", in_point(&min));
+    require(context, value >= min, &rule)?;
+    let Some(Commission { broker, bps }) = terms.commission else { return Ok(()) };
+    if let Err(failure) = members::active(context, &broker, Role::Broker) {
+        return Err(context.reject(failure, "the broker must be an active member with the role `broker`"));
+    }
+    let rule = format!("a commission is at most {max_bps} basis points (market.max_commission_bps)");
+    require(context, u64::from(bps) <= max_bps, &rule)
+}
+
+/// Makes room on a full side, so that worthless orders cannot block it. The new order must be better and at least as
+/// large as the one that leaves, and must take part in the next auction, so that it cannot empty the book for free.
+fn displace(context: &mut Context<'_, '_>, pair: &mut Pair, order: &mut Order) -> Outcome {
+    order.firm_ms = pair.auction_ms.filter(|at_ms| *at_ms < order.until_ms).ok_or(Error::BookFull)?;
+    let held =
+        |terms: &Terms| if terms.side == Side::Buy { terms.funds(pair.decimals) } else { Some(terms.units) };
+    let all = context.scan(&ORDERS, side_of(order.terms.asset, order.terms.side), MAX_SIDE);
+    let smaller =
+        all.into_iter().map(|(_, other)| other).filter(|other| held(&other.terms) <= held(&order.terms));
+    let worst =
+        smaller.max_by_key(Order::rank).filter(|worst| worst.rank() > order.rank()).ok_or(Error::BookFull)?;
+    pair.withdraw(context, &worst)
+}
+
+pub(super) fn place(context: &mut Context<'_, '_>, terms: Terms, valid_for_ms: u64) -> Outcome {
+    let mut pair = Pair::load(context, terms.asset)?;
+    let owner = context.sender;
+    check(context, &terms, pair.decimals, valid_for_ms)?;
+    let is_maker = members::active(context, &owner, Role::MarketMaker).is_ok();
+    let max = if is_maker { MAX_ORDERS.1 } else { MAX_ORDERS.0 };
+    if context.scan(&OWN_ORDERS, orders_of(&owner), max).len() == max {
+        return Err(Error::TooManyOrders.into());
+    }
+    let point = point(context)?;
+    let until_ms = add(context.time.0, valid_for_ms)?;
+    let (asset, units) = match terms.side {
+        Side::Buy => (point, terms.funds(pair.decimals).ok_or(Code::Overflow)?),
+        Side::Sell => (terms.asset, terms.units),
+    };
+    let payee = context.pot(CLEARING);
+    let id = context.place_hold(HoldTerms { payer: owner, payee, asset, units, until_ms })?;
+    let height = context.sequence.0;
+    let transaction = context.id;
+    let mut order = Order { id, owner, terms, until_ms, firm_ms: 0, height, transaction };
+    pair.call_auction(context, terms.asset);
+    if usize::from(*pair.count(terms.side)) >= MAX_SIDE {
+        displace(context, &mut pair, &mut order)?;
+    }
+    context.put(&OWN_ORDERS, &own_place(&owner, id), &order.position().0);
+    context.put(&ORDERS, &order.position(), &order);
+    context.schedule(Time(until_ms), encode(&Due::Expire(order.position().0)));
+    *pair.count(terms.side) = pair.count(terms.side).saturating_add(1);
+    context.put(&PAIRS, &terms.asset, &pair);
+    Ok(())
+}
+
+/// Withdraws the order at a position, if it is still open.
+pub(super) fn withdraw_at(context: &mut Context<'_, '_>, at: u128) -> Outcome {
+    let Some(order) = context.get(&ORDERS, &Position(at)) else { return Ok(()) };
+    let mut pair = Pair::load(context, order.terms.asset)?;
+    pair.withdraw(context, &order)?;
+    context.put(&PAIRS, &order.terms.asset, &pair);
+    Ok(())
+}
+
+pub(super) fn cancel(context: &mut Context<'_, '_>, id: u64) -> Outcome {
+    let at = context.get(&OWN_ORDERS, &own_place(&context.sender, id)).filter(|at| *at as u64 == id);
+    let order = at.and_then(|at| context.get(&ORDERS, &Position(at))).ok_or(Error::UnknownMarketOrder)?;
+    if context.time.0 < order.firm_ms {
+        Err(Error::OrderIsFirm.into())
+    } else {
+        withdraw_at(context, order.position().0)
+    }
+}

@@ -1,0 +1,65 @@
+//! Finds the one price of a call auction, and each order's part of the trade. The order of the input does not matter.
+
+use std::cmp::Reverse;
+
+use crate::modules::prelude::*;
+
+/// An order as the auction sees it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Quote {
+    pub(crate) is_bid: bool,
+    pub(crate) price: u64,
+    pub(crate) units: u64,
+    /// Decides who gets the single units that sharing in proportion leaves over. Unique per order.
+    pub(crate) lot: (u64, [u8; 32]),
+}
+
+/// Returns the price that trades the most units, with these units. Among such prices it takes those with the smallest
+/// surplus, and then the middle of them.
+fn price_of(quotes: &[Quote]) -> Option<(u64, u128)> {
+    let mut by_price = Vec::from_iter(quotes);
+    by_price.sort_by_key(|quote| quote.price);
+    let total = |quotes: &[&Quote], is_bid: bool| {
+        sum(quotes.iter().filter(|quote| quote.is_bid == is_bid).map(|quote| quote.units))
+    };
+    let mut demand = total(&by_price, true);
+    let mut supply = 0u128;
+    let mut levels = Vec::new();
+    for level in by_price.chunk_by(|one, other| one.price == other.price) {
+        supply = supply.saturating_add(total(level, false));
+        levels.push((level.first()?.price, (demand.min(supply), Reverse(demand.abs_diff(supply)))));
+        demand = demand.saturating_sub(total(level, true));
+    }
+    let best = levels.iter().map(|(_, merit)| *merit).max().filter(|(units, _)| *units > 0)?;
+    levels.retain(|(_, merit)| *merit == best);
+    Some((levels.first()?.0.midpoint(levels.last()?.0), best.0))
+}
+
+/// Returns the price, and the units that each quote trades. Better prices trade first, and quotes with the same price
+/// share in proportion. Returns `None` if no bid reaches an ask.
+pub(crate) fn clear(quotes: &[Quote]) -> Option<(u64, Vec<u64>)> {
+    let (price, volume) = price_of(quotes)?;
+    let mut fills = vec![0u64; quotes.len()];
+    for is_bid in [true, false] {
+        let mut side =
+            Vec::from_iter(quotes.iter().zip(&mut fills).filter(|(quote, _)| quote.is_bid == is_bid));
+        side.sort_by_key(|(quote, _)| (if is_bid { !quote.price } else { quote.price }, quote.lot));
+        // The asks are funded, so the volume is within an asset's supply.
+        let mut rest = u128::from(u64::try_from(volume).ok()?);
+        for level in side.chunk_by_mut(|(one, _), (other, _)| one.price == other.price) {
+            let offered = sum(level.iter().map(|(quote, _)| quote.units));
+            let traded = offered.min(rest);
+            for (quote, fill) in level.iter_mut() {
+                **fill = traded.saturating_mul(quote.units.into()).checked_div(offered).unwrap_or(0) as u64;
+            }
+            let left_over = traded.saturating_sub(sum(level.iter().map(|(_, fill)| **fill)));
+            for (_, fill) in
+                level.iter_mut().filter(|(quote, fill)| **fill < quote.units).take(left_over as usize)
+            {
+                **fill = fill.saturating_add(1);
+            }
+            rest = rest.saturating_sub(traded);
+        }
+    }
+    Some((price, fills))
+}

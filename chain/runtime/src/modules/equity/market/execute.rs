@@ -1,0 +1,22 @@
+//! Executes the actions of the market module.
+
+use super::action::Quantity;
+use super::error::Error;
+use crate::modules::prelude::*;
+
+pub(super) fn swap(
+    context: &mut Context<'_, '_>,
+    with: AccountId,
+    give: Quantity,
+    take: Quantity,
+) -> Outcome {
+    let sender = context.sender;
+    require(context, give.units > 0 && take.units > 0, AMOUNT_RULE)?;
+    require(context, with != sender && give.asset != take.asset, "a swap needs two accounts and two assets")?;
+    // A sponsor may not have read the action, and its key may also sign for other accounts.
+    if context.fee_payer().is_some_and(|payer| payer != sender) || !context.acts_for(&with) {
+        return Err(Error::SwapNotSigned.into());
+    }
+    context.transfer((&sender, &with), give.asset, give.units)?;
+    Ok(context.transfer((&with, &sender), take.asset, take.units)?)
+}

@@ -1,0 +1,117 @@
+//! The market module: limit orders that clear in call auctions, swaps, the buyback, and the treasury's offer.
+
+mod action;
+mod auction;
+mod book;
+pub(crate) mod clearing;
+mod error;
+mod execute;
+mod query;
+mod treasury;
+
+use std::collections::BTreeMap;
+
+use wmall_ledger::{HOLDS, council};
+
+pub use self::action::{Act, Quantity};
+pub use self::book::{Commission, MAX_ORDERS, MAX_SIDE, ORDERS, Order, PAIRS, Pair, Side, Terms};
+use self::book::{Due, OWN_ORDERS, own_place};
+use self::error::Error;
+use self::execute::swap;
+use self::query::Query;
+pub use self::query::{Book, Level, TreasuryQuote};
+use self::treasury::MARGIN;
+pub use self::treasury::{AUCTIONS, Auction, OFFER, Offer};
+use crate::exchange::PRICES;
+use crate::modules::prelude::*;
+use crate::payments::once;
+use crate::wmall::{Request, listed};
+
+pub(crate) struct Market;
+
+impl Module for Market {
+    const NUMBER: u16 = MARKET_MODULE;
+    const NAME: &'static str = "market";
+    const SINCE: u16 = 3;
+    const HAS_DECISIONS: bool = true;
+    const PARAMETERS: &'static [ModuleParameter] =
+        &[book::INTERVAL, book::MAX_LIFE, book::MIN_VALUE, book::MAX_COMMISSION, MARGIN];
+    const ERRORS: &'static [ResultCode] = Error::ALL;
+    const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&AUCTIONS];
+    type Act = Act;
+    type Due = Due;
+    type Event = ();
+    type Query = Query;
+    type Section = NoSection;
+
+    fn run(mut act: Act, context: &mut Context<'_, '_>) -> Outcome {
+        // A retry gets a new quote, so the limit is not part of what the reference stands for.
+        let limit =
+            if let Act::TradeWithTreasury { limit, .. } = &mut act { std::mem::take(limit) } else { 0 };
+        let body = act.body();
+        match act {
+            Act::Place { terms, valid_for_ms, reference } => {
+                once(context, &reference, &body, |context| book::place(context, terms, valid_for_ms))
+            }
+            Act::Cancel { order } => book::cancel(context, order),
+            Act::Swap { with, give, take, reference } => {
+                once(context, &reference, &body, |context| swap(context, with, give, take))
+            }
+            Act::TradeWithTreasury { side, units, reference, .. } => {
+                once(context, &reference, &body, |context| treasury::trade(context, side, units, limit))
+            }
+            Act::SetOffer(_) if context.sender != council() => Err(Code::NotCouncil.into()),
+            Act::SetOffer(offer) => {
+                let is_valid = PRICES.contains(&offer.floor) && PRICES.contains(&offer.ceiling);
+                require(
+                    context,
+                    is_valid,
+                    "the floor and the ceiling are between 0.000001 and 1000000 POINT",
+                )?;
+                context.put(&OFFER, &(), &offer);
+                Ok(())
+            }
+        }
+    }
+
+    fn run_due(due: Self::Due, context: &mut Context<'_, '_>) -> Outcome {
+        match due {
+            Due::Auction(asset) => auction::run(context, asset),
+            Due::Expire(at) => book::withdraw_at(context, at),
+        }
+    }
+
+    fn serve(caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
+        let (EQUITY_MODULE, Request::BuyBack) = (caller, decoded(request)?) else {
+            return Err(Fault::Forbidden.into());
+        };
+        let asset = listed(context)?;
+        let mut pair = Pair::load(context, asset)?;
+        if pair.asks > 0 {
+            pair.call_auction(context, asset);
+            context.put(&PAIRS, &asset, &pair);
+        }
+        Ok(())
+    }
+
+    fn broken_invariant(state: Reader<'_>) -> Result<Option<String>, StateError> {
+        let mut counts = BTreeMap::<AssetId, (u16, u16)>::new();
+        for order @ Order { id, terms, .. } in all(state, &ORDERS)? {
+            let pair = state.get(&PAIRS, &terms.asset)?.unwrap_or_default();
+            let (bids, asks) = counts.entry(terms.asset).or_insert((pair.bids, pair.asks));
+            let (count, needed) = match terms.side {
+                Side::Buy => (bids, terms.funds(pair.decimals)),
+                Side::Sell => (asks, Some(terms.units)),
+            };
+            *count = count.wrapping_sub(1);
+            // The ledger releases the hold of an expired order just before the order is removed.
+            let is_funded =
+                state.get(&HOLDS, &Position(id.into()))?.is_none_or(|hold| Some(hold.terms.units) >= needed);
+            if !is_funded || state.get(&OWN_ORDERS, &own_place(&order.owner, id))? != Some(order.position().0)
+            {
+                return Ok(Some(format!("order {id} is not funded, or not listed for its owner")));
+            }
+        }
+        Ok(counts.values().any(|left| *left != (0, 0)).then(|| "a book's count of orders is wrong".into()))
+    }
+}

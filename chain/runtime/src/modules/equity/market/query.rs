@@ -1,0 +1,126 @@
+//! Queries of the market module.
+
+use std::collections::BTreeMap;
+
+use super::book::{MAX_ORDERS, MAX_SIDE, ORDERS, OWN_ORDERS, Order, PAIRS, Side, orders_of, side_of};
+use super::treasury::{self, AUCTIONS, Auction, MARGIN, OFFER, RECENT, USED};
+use crate::exchange::Price;
+use crate::modules::prelude::*;
+use crate::point::POINT;
+use crate::wmall::{WMALL, WMALL_DECIMALS};
+
+/// The orders at one price.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "PriceLevel")]
+pub struct Level {
+    /// The price of one whole unit, in 0.00000001 POINT.
+    #[serde(with = "Decimal")]
+    pub price: u64,
+    /// The units of all these orders.
+    #[serde(with = "Decimal")]
+    pub units: u64,
+}
+
+/// One asset's market.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Book {
+    /// The bids, highest first.
+    pub bids: Vec<Level>,
+    /// The asks, lowest first.
+    pub asks: Vec<Level>,
+    /// The time of the next auction, if one is scheduled.
+    pub auction_ms: Option<u64>,
+    /// The last 256 auctions that have traded, oldest first.
+    pub auctions: Vec<Auction>,
+}
+
+/// What the treasury offers on one side at a time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct TreasuryQuote {
+    /// The price of one WMALL, in 0.00000001 POINT. Null if there is no offer, or no recent trade.
+    #[serde(with = "MaybeDecimal")]
+    pub price: Option<u64>,
+    /// The units of WMALL that are left of the day's limit, as far as the treasury's funds cover them.
+    #[serde(with = "Decimal")]
+    pub left_today: u64,
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+#[schemars(rename = "MarketQuery")]
+pub(crate) enum Query {
+    /// The market of an asset.
+    Book(AssetId),
+    /// The open orders of an account.
+    Orders(AccountId),
+    /// What a holder can buy from the treasury or sell to it at a time.
+    Treasury { side: Side, at_ms: u64 },
+}
+
+#[derive(Serialize, JsonSchema)]
+#[serde(untagged)]
+#[schemars(rename = "MarketResponse")]
+pub(crate) enum Response {
+    Book(Book),
+    Orders(Vec<Order>),
+    Treasury(TreasuryQuote),
+}
+
+pub(super) fn book(state: Reader<'_>, asset: AssetId) -> Result<Book, StateError> {
+    let levels = |side| {
+        let mut all = BTreeMap::<u64, u64>::new();
+        for Order { terms, .. } in page(state, &ORDERS, side_of(asset, side), MAX_SIDE)? {
+            all.entry(terms.price)
+                .and_modify(|sum| *sum = sum.saturating_add(terms.units))
+                .or_insert(terms.units);
+        }
+        Ok::<_, StateError>(all.into_iter().map(|(price, units)| Level { price, units }))
+    };
+    let pair = state.get(&PAIRS, &asset)?.unwrap_or_default();
+    Ok(Book {
+        bids: levels(Side::Buy)?.rev().collect(),
+        asks: levels(Side::Sell)?.collect(),
+        auction_ms: pair.auction_ms,
+        auctions: page(state, &AUCTIONS, treasury::last(asset, &pair, PAGE as u64), PAGE)?,
+    })
+}
+
+fn treasury_quote(state: Reader<'_>, side: Side, at_ms: u64) -> Result<TreasuryQuote, StateError> {
+    let Some((asset, offer)) = state.get(&WMALL, &())?.zip(state.get(&OFFER, &())?) else {
+        return Ok(TreasuryQuote { price: None, left_today: 0 });
+    };
+    let pair = state.get(&PAIRS, &asset)?.unwrap_or_default();
+    let recent = page(state, &AUCTIONS, treasury::last(asset, &pair, RECENT), PAGE)?;
+    let used = state.get(&USED, &side)?.filter(|(day, _)| *day == at_ms / DAY_MS).map_or(0, |(_, used)| used);
+    let price = offer.price(side, &recent, at_ms, state.module_parameter(&MARGIN)?.0);
+    let given = if side == Side::Buy { Some(asset) } else { state.get(&POINT, &())? };
+    let funds = given.map_or(Ok(0), |given| balance(state, &crate::wmall::treasury(), given))? as u64;
+    let covered = match price.filter(|_| side == Side::Sell) {
+        Some(price) => Price::new(price, WMALL_DECIMALS, BPS).affordable(funds).unwrap_or(u64::MAX),
+        None => funds,
+    };
+    Ok(TreasuryQuote { price, left_today: offer.limit(side).saturating_sub(used).min(covered) })
+}
+
+impl ModuleQuery for Query {
+    type Response = Response;
+
+    fn audience(&self) -> Audience {
+        match *self {
+            Self::Book(_) | Self::Treasury { .. } => Audience::Everyone,
+            Self::Orders(account) => Audience::Account(account),
+        }
+    }
+
+    fn run(self, state: Reader<'_>) -> Result<Response, StateError> {
+        Ok(match self {
+            Self::Book(asset) => Response::Book(book(state, asset)?),
+            Self::Orders(account) => {
+                let own = page(state, &OWN_ORDERS, orders_of(&account), MAX_ORDERS.1)?;
+                let orders = own.into_iter().filter_map(|at| state.get(&ORDERS, &Position(at)).transpose());
+                Response::Orders(orders.collect::<Result<_, _>>()?)
+            }
+            Self::Treasury { side, at_ms } => Response::Treasury(treasury_quote(state, side, at_ms)?),
+        })
+    }
+}

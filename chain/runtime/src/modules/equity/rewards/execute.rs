@@ -1,0 +1,75 @@
+//! Executes the actions of the rewards module.
+
+use super::action::Due;
+use super::error::Error;
+use super::state::{self, BUDGET, COMMUNITY, Earnings, MAX_REBATE, OPEN_PERIOD, PERIOD, PERIODS, Period};
+use crate::members::{self, Role};
+use crate::modules::prelude::*;
+use crate::point::point;
+use crate::wmall::REWARDS;
+
+pub(super) fn begin(context: &mut Context<'_, '_>, number: u32) {
+    let from_ms = context.time.0;
+    let until_ms = after(context, &PERIOD);
+    context.put(&OPEN_PERIOD, &(), &Period { number, from_ms, until_ms, ..Period::default() });
+    context.schedule(Time(until_ms), encode(&Due::Close));
+}
+
+pub(super) fn close(context: &mut Context<'_, '_>) -> Outcome {
+    let mut period = context.get(&OPEN_PERIOD, &()).ok_or(crate::equity::Error::NotListed)?;
+    let budget = context.get(&BUDGET, &()).unwrap_or_default();
+    (period.until_ms, period.trade_reward) =
+        (context.time.0, state::draw(context, period.trade_reward.min(budget.trade))?);
+    context.put(&PERIODS, &Position(period.number.into()), &period);
+    begin(context, period.number.saturating_add(1));
+    // The payment has its own limit of work, and cannot stop the periods.
+    if let Some(period @ 1..) = period.number.checked_sub(1) {
+        context.schedule(context.time, encode(&Due::PayStorage { period }));
+    }
+    Ok(())
+}
+
+/// Counts a fee for a merchant and its community. Their reward stays below what the treasury gets of the fee, so no
+/// trade pays for itself, whoever holds the WMALL.
+pub(super) fn count_fees(context: &mut Context<'_, '_>, merchant: &AccountId, units: u64) -> Outcome {
+    let mut period = context.get(&OPEN_PERIOD, &()).ok_or(crate::equity::Error::NotListed)?;
+    let of_community = share(context, units, &COMMUNITY);
+    let number = period.number;
+    let mut count = |context: &mut Context<'_, '_>, account: &AccountId, units: u64| {
+        let [.., of_treasury] = crate::equity::parts(context, units);
+        period.fees = period.fees.saturating_add(units);
+        // Rounding can give the treasury up to two units more here than the split of a whole period does.
+        let cap = share(context, of_treasury.saturating_sub(2), &MAX_REBATE);
+        period.trade_reward = period.trade_reward.saturating_add(cap);
+        Earnings::update(context, account, |own| {
+            (own.fees, own.period) = (own.fees.saturating_add(units), number);
+            own.community
+        })
+    };
+    if let Some(community) = count(context, merchant, units.saturating_sub(of_community)) {
+        count(context, &community, of_community);
+    }
+    context.put(&OPEN_PERIOD, &(), &period);
+    Ok(())
+}
+
+pub(super) fn join(context: &mut Context<'_, '_>, community: Option<AccountId>) -> Outcome {
+    let merchant = members::active(context, &context.sender, Role::Merchant)?.account;
+    if let Some(Err(failure)) = community.map(|account| members::active(context, &account, Role::Community)) {
+        return Err(
+            context.reject(failure, "the community must be an active member with the role `community`")
+        );
+    }
+    require(context, community != Some(merchant), "a merchant cannot be its own community")?;
+    Earnings::update(context, &merchant, |own| own.community = community);
+    Ok(())
+}
+
+pub(super) fn claim(context: &mut Context<'_, '_>) -> Outcome {
+    let account = context.sender;
+    let rewards = context.pot(REWARDS);
+    match Earnings::update(context, &account, |own| std::mem::take(&mut own.claimable)) {
+        0 => Err(Error::NoReward.into()),
+        units => pay(context, &rewards, &account, point(context)?, units),
+    }
+}

@@ -1,0 +1,110 @@
+//! The budgets, the periods, and what each account has earned.
+
+use crate::modules::prelude::*;
+use crate::point::POINT;
+use crate::wmall::{REWARDS, Request, parameter, treasury};
+
+/// The budgets per period.
+pub const BUDGET: Table<(), Budget> = Table::new(REWARDS_MODULE, "budget");
+/// The current period, from the listing on.
+pub const OPEN_PERIOD: Table<(), Period> = Table::new(REWARDS_MODULE, "open-period");
+/// The periods that have ended, by number.
+pub const PERIODS: Table<Position, Period> = Table::new(REWARDS_MODULE, "periods");
+/// What each account has earned.
+pub const EARNINGS: Table<AccountId, Earnings> = Table::new(REWARDS_MODULE, "earnings");
+
+pub(super) const PERIOD: ModuleParameter =
+    parameter("rewards.period_s", "Length of a period of rewards, in seconds", 30 * DAY_S, (10, 366 * DAY_S));
+pub(super) const MAX_REBATE: ModuleParameter = parameter(
+    "rewards.max_rebate_bps",
+    "Largest reward for trade, in basis points of the treasury's share of its fees",
+    5000,
+    (0, 9000),
+);
+pub(super) const COMMUNITY: ModuleParameter = parameter(
+    "rewards.community_bps",
+    "The share of a merchant's fees that counts for its community, in basis points",
+    2000,
+    (0, BPS),
+);
+
+/// The most that the treasury pays per period, in units of POINT.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "RewardBudget")]
+pub struct Budget {
+    /// For merchants and communities.
+    #[serde(with = "Decimal")]
+    pub trade: u64,
+    /// For data nodes.
+    #[serde(with = "Decimal")]
+    pub storage: u64,
+}
+
+/// One period of rewards. Amounts are in units of POINT.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "RewardPeriod")]
+pub struct Period {
+    /// Number of the period, from 1.
+    pub number: u32,
+    /// Start, in milliseconds since the Unix epoch.
+    pub from_ms: u64,
+    /// End.
+    pub until_ms: u64,
+    /// The fees that count for merchants and communities.
+    #[serde(with = "Decimal")]
+    pub fees: u64,
+    /// Their reward. While the period is open, this is the cap that follows from the fees.
+    #[serde(with = "Decimal")]
+    pub trade_reward: u64,
+    /// The reward of the data nodes. It is paid at the end of the following period.
+    #[serde(with = "Decimal")]
+    pub storage_reward: u64,
+    /// Whether the storage budget was not paid because too few attestors reported.
+    pub is_unattested: bool,
+}
+
+/// An account's rewards, in units of POINT.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+pub struct Earnings {
+    /// What the account can claim.
+    #[serde(with = "Decimal")]
+    pub claimable: u64,
+    /// The fees that count for the account in `period`.
+    #[serde(with = "Decimal")]
+    pub fees: u64,
+    /// The number of that period.
+    pub period: u32,
+    /// The community that a merchant has named.
+    pub community: Option<AccountId>,
+}
+
+impl Earnings {
+    /// Turns the fees into a claim. `ended` is their period, if that has ended.
+    pub(super) fn settled(self, ended: Option<Period>) -> Self {
+        let Some(period) = ended else { return self };
+        let reward = portion(period.trade_reward, self.fees, period.fees);
+        Self { claimable: self.claimable.saturating_add(reward), fees: 0, ..self }
+    }
+
+    /// Applies `change` to an account's settled earnings, and stores them.
+    pub(super) fn update<T>(
+        context: &mut Context<'_, '_>,
+        account: &AccountId,
+        change: impl FnOnce(&mut Self) -> T,
+    ) -> T {
+        let stored = context.get(&EARNINGS, account).unwrap_or_default();
+        let mut earnings = stored.settled(context.get(&PERIODS, &Position(stored.period.into())));
+        let result = change(&mut earnings);
+        context.put(&EARNINGS, account, &earnings);
+        result
+    }
+}
+
+/// Moves up to `units` of POINT from the treasury to the rewards' account, and returns how many it had.
+pub(super) fn draw(context: &mut Context<'_, '_>, units: u64) -> Outcome<u64> {
+    let Some(asset) = context.get(&POINT, &()) else { return Ok(0) };
+    let units = units.min(context.holding(&treasury(), asset).balance);
+    Request::Draw { to: pot(REWARDS_MODULE, REWARDS), asset, units }
+        .send(context, EQUITY_MODULE)
+        .map(|()| units)
+}

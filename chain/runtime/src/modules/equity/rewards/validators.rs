@@ -1,0 +1,31 @@
+//! Releases the validators' allocation day by day, to the validators that answered the day's roll calls.
+
+use crate::equity::Allocation;
+use crate::gov::ATTENDANCE;
+use crate::modules::prelude::*;
+use crate::wmall::{LISTED, Request, VALIDATORS, listed};
+
+/// The units of the allocation that have been paid.
+const PAID: Table<(), u64> = Table::new(REWARDS_MODULE, "validators-paid");
+
+/// Pays all that is due, and returns the time of the next payment unless this was the last. If no validator took part,
+/// the day's units go to the next day.
+pub(super) fn pay_day(context: &mut Context<'_, '_>) -> Outcome<Option<u64>> {
+    let asset = listed(context)?;
+    let listed_ms = context.get(&LISTED, &()).ok_or(crate::equity::Error::NotListed)?;
+    let mut paid = context.get(&PAID, &()).unwrap_or(0);
+    let pot = context.pot(VALIDATORS);
+    let due = Allocation::Validators.due(listed_ms, context.time.0);
+    let attendance = context.get(&ATTENDANCE, &()).unwrap_or_default();
+    let mut calls = attendance.iter().fold(0, |sum: u64, (_, calls)| sum.saturating_add(*calls));
+    for (account, own) in attendance {
+        let units = portion(due.saturating_sub(paid), own, calls);
+        pay(context, &pot, &account, asset, units)?;
+        (paid, calls) = (paid.saturating_add(units), calls.saturating_sub(own));
+    }
+    context.put(&PAID, &(), &paid);
+    Request::ClearAttendance.send(context, GOV_MODULE)?;
+    let of_day = context.time.0.saturating_sub(listed_ms) % DAY_MS;
+    Ok((paid < Allocation::Validators.total())
+        .then(|| context.time.0.saturating_sub(of_day).saturating_add(DAY_MS)))
+}

@@ -1,0 +1,141 @@
+//! What the modules of protocol 3 share: the asset WMALL, their accounts, and the requests between them.
+//! docs/design/wmall.md describes the rules.
+
+use wmall_rbft::Quorum;
+
+pub use crate::framework::module::Electorate;
+use crate::modules::prelude::*;
+use crate::point::{pay_fee, point};
+
+/// Number of decimals of WMALL.
+pub const WMALL_DECIMALS: u8 = 6;
+/// The units in one WMALL.
+pub const ONE_WMALL: u64 = 1_000_000;
+/// The units that are created: one billion WMALL.
+pub const WMALL_SUPPLY: u64 = 1_000_000_000 * ONE_WMALL;
+
+/// The id of WMALL, once the council has created it.
+pub const WMALL: Table<(), AssetId> = Table::new(EQUITY_MODULE, "wmall");
+/// The time of the listing, once the council has declared it.
+pub const LISTED: Table<(), u64> = Table::new(EQUITY_MODULE, "listed");
+/// The time at which the council handed its powers to the association, if it has.
+pub const HANDED_OVER: Table<(), u64> = Table::new(GOV_MODULE, "handed-over");
+
+/// Result code: the decision is valid, but only the association can make it.
+pub const NEEDS_PROPOSAL: u16 = 1600;
+
+/// The modules that have actions for the council.
+#[deprecated(note = "use `has_decisions`")]
+pub const DECIDING_MODULES: [&str; 9] =
+    ["council", "members", "reserve", "equity", "rewards", "market", "gov", "channels", "shielded"];
+
+/// The names of the modules' accounts.
+pub(crate) const UNRELEASED: &str = "unreleased";
+pub(crate) const INCOME: &str = "income";
+pub(crate) const DIVIDENDS: &str = "dividends";
+pub(crate) const TREASURY: &str = "treasury";
+pub(crate) const FOUNDATION: &str = "foundation";
+pub(crate) const VALIDATORS: &str = "validators";
+pub(crate) const REWARDS: &str = "rewards";
+pub(crate) const CLEARING: &str = "clearing";
+pub(crate) const BUYBACK: &str = "buyback";
+pub(crate) const LOCKS: &str = "locks";
+pub(crate) const PROPOSAL_DEPOSITS: &str = "proposals";
+pub(crate) const ESCROW: &str = "escrow";
+pub(crate) const STAKES: &str = "stakes";
+pub(crate) const BIDS: &str = "bids";
+
+/// Returns the accounts of these modules that no key signs for, each with a name for people.
+pub fn module_accounts() -> [(AccountId, &'static str); 13] {
+    [
+        (pot(EQUITY_MODULE, UNRELEASED), "the unreleased WMALL"),
+        (pot(EQUITY_MODULE, INCOME), "the network's income"),
+        (pot(EQUITY_MODULE, DIVIDENDS), "the dividends"),
+        (treasury(), "the treasury"),
+        (pot(REWARDS_MODULE, VALIDATORS), "the validator rewards"),
+        (pot(REWARDS_MODULE, REWARDS), "the rewards"),
+        (pot(MARKET_MODULE, CLEARING), "the market"),
+        (pot(MARKET_MODULE, BUYBACK), "the buyback"),
+        (pot(GOV_MODULE, LOCKS), "the locked WMALL"),
+        (pot(GOV_MODULE, PROPOSAL_DEPOSITS), "the deposits of proposals"),
+        (pot(MALL_MODULE, ESCROW), "the escrow of orders"),
+        (pot(MALL_MODULE, STAKES), "the shops' stakes"),
+        (pot(MALL_MODULE, BIDS), "the bids for advertising"),
+    ]
+}
+
+/// Returns the treasury's account.
+pub fn treasury() -> AccountId {
+    pot(EQUITY_MODULE, TREASURY)
+}
+
+/// Returns the foundation's account, for which its committee signs.
+pub fn foundation() -> AccountId {
+    pot(EQUITY_MODULE, FOUNDATION)
+}
+
+/// A request to `equity`, `rewards`, `market` or `gov`. Each module checks the caller.
+#[derive(Encode, Decode)]
+pub(crate) enum Request {
+    /// WMALL has been listed.
+    Start,
+    /// Pays from the treasury.
+    Draw { to: AccountId, asset: AssetId, units: u64 },
+    /// Trades in a merchant's points have paid these fees.
+    CountFees { merchant: AccountId, units: u64 },
+    /// The buyback has funds.
+    BuyBack,
+    /// The validators have been paid for their attendance.
+    ClearAttendance,
+    /// This validator has equivocated.
+    Punish(PublicKey),
+}
+
+impl Request {
+    pub(crate) fn send(&self, context: &mut Context<'_, '_>, module: u16) -> Outcome {
+        call(context, module, self)
+    }
+}
+
+pub(crate) const fn parameter(
+    name: &'static str,
+    about: &'static str,
+    default: u64,
+    range: (u64, u64),
+) -> ModuleParameter {
+    ModuleParameter { since: 3, ..crate::point::parameter(name, about, default, range) }
+}
+
+/// Returns F, the number of faulty validators that this many seats tolerate.
+pub fn faulty(seats: usize) -> usize {
+    Quorum::new(seats as u32).map_or(0, |quorum| quorum.faulty() as usize)
+}
+
+/// Returns the id of WMALL once it is listed.
+pub(crate) fn listed(context: &Context<'_, '_>) -> Outcome<AssetId> {
+    let asset = context.get(&WMALL, &()).ok_or(crate::equity::Error::NoWmall)?;
+    context.get(&LISTED, &()).map(|_| asset).ok_or(crate::equity::Error::NotListed.into())
+}
+
+pub(crate) fn is_handed_over(context: &Context<'_, '_>) -> bool {
+    context.protocol() >= 3 && context.get(&HANDED_OVER, &()).is_some()
+}
+
+/// Pays a fee or a spread in POINT. From the listing on it is income, and counts towards the rewards of the merchant
+/// whose points were traded. Before, it goes to the ledger's fee account.
+pub(crate) fn pay_income(
+    context: &mut Context<'_, '_>,
+    from: &AccountId,
+    merchant: Option<AccountId>,
+    units: u64,
+) -> Outcome {
+    if units == 0 || context.protocol() < 3 || context.get(&LISTED, &()).is_none() {
+        return pay_fee(context, from, units);
+    }
+    context.transfer((from, &pot(EQUITY_MODULE, INCOME)), point(context)?, units)?;
+    merchant.map_or(Ok(()), |merchant| Request::CountFees { merchant, units }.send(context, REWARDS_MODULE))
+}
+
+pub(crate) fn in_wmall(units: &u64) -> Part {
+    Part::Quantity { units: *units, decimals: WMALL_DECIMALS, unit: "WMALL".into() }
+}

@@ -1,0 +1,175 @@
+//! Executes the actions of the exchange module.
+
+use super::action::{Event, NAME};
+use super::error::Error;
+use super::rate::{FeeMode, PRICES, Posted, Price, RATES, Rate};
+use super::state::{DELAY, FEE, MAX_CHANGE, MAX_VALIDITY, SPREAD};
+use crate::members::{self, Right};
+use crate::modules::prelude::*;
+use crate::points::{self, PROGRAMS, Program};
+use crate::settlement::{self, LineKind, Posting, check_standing};
+use crate::wmall::pay_income;
+
+/// A merchant's points with the price in force.
+pub(crate) struct Market {
+    pub(crate) program: Program,
+    price: u64,
+    /// The higher of that and a pending price. Otherwise anyone could buy before a rise, and sell after it.
+    purchase_price: u64,
+    /// The merchant's fee and the consumer's spread. At least one of them is 0.
+    fee_bps: u64,
+    spread_bps: u64,
+}
+
+impl Market {
+    fn new(program: Program, rate: &Rate, now_ms: u64, fee_bps: u64, spread_bps: u64) -> Self {
+        let (fee_bps, spread_bps) =
+            if rate.mode == FeeMode::Settled { (fee_bps, 0) } else { (0, spread_bps) };
+        let price = rate.at(now_ms).price;
+        Self { program, price, purchase_price: rate.at(u64::MAX).price.max(price), fee_bps, spread_bps }
+    }
+
+    /// Returns the market of a merchant's points. New exposure to the merchant `needs_standing`. A merchant that
+    /// has lost its standing cannot post rates, so its last one does not go stale.
+    pub(crate) fn open(
+        context: &Context<'_, '_>,
+        merchant: &AccountId,
+        needs_standing: bool,
+    ) -> Outcome<Self> {
+        let program = points::program(context, merchant)?;
+        let now_ms = context.time.0;
+        let rate = context.get(&RATES, merchant).ok_or(Error::NoRate)?;
+        let is_stale = rate.at(now_ms).until_ms <= now_ms;
+        if needs_standing || is_stale {
+            match check_standing(context, &members::member(context, merchant)?) {
+                Err(failure) if needs_standing => return Err(failure),
+                Ok(()) if is_stale => return Err(Error::StaleRate.into()),
+                _ => {}
+            }
+        }
+        Ok(Self::new(program, &rate, now_ms, context.parameter(&FEE), context.parameter(&SPREAD)))
+    }
+
+    /// Returns the market at a time, even if its rate is stale.
+    pub(crate) fn read(
+        state: Reader<'_>,
+        merchant: &AccountId,
+        now_ms: u64,
+    ) -> Result<Option<Self>, StateError> {
+        let fee_bps = state.module_parameter(&FEE)?.0;
+        let spread_bps = state.module_parameter(&SPREAD)?.0;
+        let found = state.get(&PROGRAMS, merchant)?.zip(state.get(&RATES, merchant)?);
+        Ok(found.map(|(program, rate)| Self::new(program, &rate, now_ms, fee_bps, spread_bps)))
+    }
+
+    /// Returns `bps` ten-thousandths of the price.
+    pub(crate) fn price(&self, bps: u64) -> Price {
+        Price::new(self.price, self.program.decimals, bps)
+    }
+
+    /// Like [`Self::price`], for whoever pays POINT for points.
+    pub(crate) fn purchase_price(&self, bps: u64) -> Price {
+        Price::new(self.purchase_price, self.program.decimals, bps)
+    }
+
+    pub(super) fn bid(&self) -> Price {
+        self.price(BPS.saturating_sub(self.spread_bps))
+    }
+
+    pub(super) fn ask(&self) -> Price {
+        self.purchase_price(BPS.saturating_add(self.spread_bps))
+    }
+
+    fn post(&self, context: &mut Context<'_, '_>, kind: LineKind, units: u64) -> Outcome {
+        settlement::post(
+            context,
+            Posting { merchant: self.program.merchant, kind, units, fee_bps: self.fee_bps },
+        )
+    }
+
+    /// Sells the sender's points, and returns the proceeds. It emits no event, so that the mall can use it.
+    pub(crate) fn take(&self, context: &mut Context<'_, '_>, units: u64) -> Outcome<u64> {
+        let (value, point) =
+            self.price(BPS).proceeds(units).zip(self.bid().proceeds(units)).ok_or(Code::Overflow)?;
+        if point == 0 {
+            return Err(Error::TradeTooSmall.into());
+        }
+        let seller = context.sender;
+        context.burn(&seller, self.program.asset, units)?;
+        self.post(context, LineKind::PointsSold, value)?;
+        pay_income(context, &seller, Some(self.program.merchant), value.saturating_sub(point))?;
+        Ok(point)
+    }
+
+    pub(super) fn sell(&self, context: &mut Context<'_, '_>, units: u64) -> Outcome<u64> {
+        let point = self.take(context, units)?;
+        emit(context, NAME, &Event::Sold { asset: self.program.asset, units, point });
+        Ok(point)
+    }
+
+    /// Buys points for the sender, and returns their cost.
+    pub(super) fn buy(&self, context: &mut Context<'_, '_>, units: u64) -> Outcome<u64> {
+        let (value, point) =
+            self.purchase_price(BPS).cost(units).zip(self.ask().cost(units)).ok_or(Code::Overflow)?;
+        if units == 0 {
+            return Err(Error::TradeTooSmall.into());
+        }
+        let buyer = context.sender;
+        self.post(context, LineKind::PointsBought, value)?;
+        pay_income(context, &buyer, Some(self.program.merchant), point.saturating_sub(value))?;
+        points::issue_bought(context, &self.program.merchant, units)?;
+        emit(context, NAME, &Event::Bought { asset: self.program.asset, units, point });
+        Ok(point)
+    }
+}
+
+/// Fails with [`Error::Slippage.into()`] unless the limit of a trade `holds`.
+pub(crate) fn within_limit(holds: bool) -> Outcome {
+    if holds { Ok(()) } else { Err(Error::Slippage.into()) }
+}
+
+pub(super) fn change_rate(
+    context: &mut Context<'_, '_>,
+    merchant: &AccountId,
+    change: impl FnOnce(&mut Context<'_, '_>, Option<Rate>) -> Outcome<Rate>,
+) -> Outcome {
+    check_standing(context, &members::authorize(context, merchant, Right::Finance)?)?;
+    let asset = points::program(context, merchant)?.asset;
+    let before = context.get(&RATES, merchant);
+    let rate = change(context, before)?;
+    context.put(&RATES, merchant, &rate);
+    emit(context, NAME, &Event::Rate { asset, mode: rate.mode, current: rate.current, next: rate.next });
+    Ok(())
+}
+
+pub(super) fn post_price(
+    context: &mut Context<'_, '_>,
+    rate: Option<Rate>,
+    price: u64,
+    valid_for_ms: u64,
+) -> Outcome<Rate> {
+    require(context, PRICES.contains(&price), "a rate is between 0.000001 and 1000000 POINT per point")?;
+    let now_ms = context.time.0;
+    let max_s = context.parameter(&MAX_VALIDITY);
+    let rule = format!("a rate is valid for 1 ms to {max_s} s (exchange.max_validity_s)");
+    require(context, (1..=max_s.saturating_mul(1000)).contains(&valid_for_ms), &rule)?;
+    let from = |from_ms: u64| Posted { price, from_ms, until_ms: from_ms.saturating_add(valid_for_ms) };
+    let Some(mut rate) = rate else {
+        return Ok(Rate { mode: FeeMode::Settled, current: from(now_ms), next: None, recent: Vec::new() });
+    };
+    rate.post(from(after(context, &DELAY)), now_ms, context.parameter(&MAX_CHANGE))?;
+    Ok(rate)
+}
+
+pub(super) fn convert(
+    context: &mut Context<'_, '_>,
+    from: &AccountId,
+    to: &AccountId,
+    units: u64,
+) -> Outcome<u64> {
+    require(context, from != to, "a conversion needs two different merchants")?;
+    let from = Market::open(context, from, false)?;
+    let to = Market::open(context, to, true)?;
+    let bought = to.ask().affordable(from.sell(context, units)?).ok_or(Code::Overflow)?;
+    to.buy(context, bought).map(|_| bought)
+}

@@ -1,0 +1,92 @@
+//! The exchange module: consumers sell, buy and convert points at the rates that their merchants post.
+
+mod action;
+mod error;
+mod execute;
+mod query;
+mod rate;
+mod state;
+
+use self::action::NAME;
+pub use self::action::{Act, Event};
+pub(crate) use self::error::Error;
+pub(crate) use self::execute::{Market, within_limit};
+use self::execute::{change_rate, convert, post_price};
+use self::query::Query;
+pub(crate) use self::rate::as_price;
+pub use self::rate::{FeeMode, PRICE_DECIMALS, PRICES, Posted, Price, RATES, Rate};
+use self::state::{DELAY, FEE, MAX_CHANGE, MAX_VALIDITY, SPREAD};
+use crate::modules::prelude::*;
+use crate::payments::once;
+use crate::point::in_point;
+
+pub(crate) struct Exchange;
+
+impl Module for Exchange {
+    const NUMBER: u16 = EXCHANGE_MODULE;
+    const NAME: &'static str = NAME;
+    const SINCE: u16 = 2;
+    const PARAMETERS: &'static [ModuleParameter] = &[DELAY, MAX_CHANGE, MAX_VALIDITY, FEE, SPREAD];
+    const ERRORS: &'static [ResultCode] = Error::ALL;
+    const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&RATES];
+
+    type Act = Act;
+    type Due = NoDue;
+    type Event = Event;
+    type Query = Query;
+    type Section = NoSection;
+
+    fn run(mut act: Act, context: &mut Context<'_, '_>) -> Outcome {
+        // A retry gets a new quote, so the limit is not part of what the reference stands for.
+        let limit = match &mut act {
+            Act::Sell { limit, .. } | Act::Buy { limit, .. } | Act::Convert { limit, .. } => {
+                std::mem::take(limit)
+            }
+            Act::SetRate { .. } | Act::SetMode { .. } => 0,
+        };
+        let body = act.body();
+        match act {
+            Act::SetRate { merchant, price, valid_for_ms } => {
+                change_rate(context, &merchant, |context, rate| {
+                    post_price(context, rate, price, valid_for_ms)
+                })
+            }
+            Act::SetMode { merchant, mode } => {
+                change_rate(context, &merchant, |_, rate| Ok(Rate { mode, ..rate.ok_or(Error::NoRate)? }))
+            }
+            Act::Sell { merchant, units, reference, .. } => once(context, &reference, &body, |context| {
+                within_limit(Market::open(context, &merchant, false)?.sell(context, units)? >= limit)
+            }),
+            Act::Buy { merchant, units, reference, .. } => once(context, &reference, &body, |context| {
+                within_limit(Market::open(context, &merchant, true)?.buy(context, units)? <= limit)
+            }),
+            Act::Convert { from, to, units, reference, .. } => once(context, &reference, &body, |context| {
+                within_limit(convert(context, &from, &to, units)? >= limit)
+            }),
+        }
+    }
+
+    fn describe_event(event: Event) -> Option<Message> {
+        Some(match event {
+            Event::Sold { asset, units, point } => message!(
+                "{amount} sold for {price}",
+                amount = amount(&asset, &units),
+                price = in_point(&point)
+            ),
+            Event::Bought { asset, units, point } => message!(
+                "{amount} bought for {price}",
+                amount = amount(&asset, &units),
+                price = in_point(&point)
+            ),
+            Event::Rate { asset, current, next, .. } => {
+                let Posted { price, from_ms, .. } = next.unwrap_or(current);
+                message!(
+                    "1 {asset} is {price} from {time}",
+                    asset,
+                    price = as_price(&price),
+                    time = Time(from_ms)
+                )
+            }
+        })
+    }
+}

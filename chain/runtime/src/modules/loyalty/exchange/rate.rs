@@ -1,0 +1,130 @@
+//! A merchant's rate over time, and the arithmetic of prices.
+
+use super::error::Error;
+use crate::modules::prelude::*;
+use crate::point::POINT_DECIMALS;
+
+/// The rate of each merchant.
+pub const RATES: Table<AccountId, Rate> = Table::new(EXCHANGE_MODULE, "rates");
+/// Number of decimals of a price.
+pub const PRICE_DECIMALS: u8 = 8;
+/// The lowest and highest price: 0.000001 and 1,000,000 POINT per point. Products of these fit in 128 bits.
+pub const PRICES: std::ops::RangeInclusive<u64> = 100..=100_000_000_000_000;
+/// Maximum number of changes of a rate that can take effect within a day.
+const MAX_CHANGES: usize = 48;
+
+/// Who pays for a trade.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum FeeMode {
+    /// The merchant pays by volume, with each statement.
+    Settled,
+    /// The consumer sells below the rate, and buys above it.
+    Spread,
+}
+
+/// A price with its validity period. Times are in milliseconds since the Unix epoch.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "PostedPrice")]
+pub struct Posted {
+    /// The price of one whole point, in units of 0.00000001 POINT.
+    #[serde(with = "Decimal")]
+    pub price: u64,
+    /// When the price takes effect.
+    pub from_ms: u64,
+    /// When the price goes stale.
+    pub until_ms: u64,
+}
+
+/// A merchant's rate.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "ExchangeRate")]
+pub struct Rate {
+    /// Who pays for a trade.
+    pub mode: FeeMode,
+    /// The price that was in force when the merchant last posted one.
+    pub current: Posted,
+    /// The change that was posted then. It replaces `current` at its `from_ms`.
+    pub next: Option<Posted>,
+    /// The prices of the day before. The `until_ms` of each is when it was replaced.
+    pub recent: Vec<Posted>,
+}
+
+impl Rate {
+    /// Returns the price in force at a time, which may be stale.
+    pub fn at(&self, now_ms: u64) -> Posted {
+        self.next.filter(|next| next.from_ms <= now_ms).unwrap_or(self.current)
+    }
+
+    /// Posts a price, which replaces any pending change. The current price is extended instead.
+    pub(super) fn post(&mut self, new: Posted, now_ms: u64, max_change_bps: u64) -> Outcome {
+        if let Some(next) = self.next.take().filter(|next| next.from_ms <= now_ms) {
+            self.recent.push(Posted { until_ms: next.from_ms, ..self.current });
+            self.current = next;
+        }
+        let is_within_a_day = |old: &Posted, of: u64| old.until_ms.saturating_add(DAY_MS) > of;
+        self.recent.retain(|old| is_within_a_day(old, now_ms));
+        if new.price == self.current.price {
+            let until_ms = now_ms.saturating_add(new.until_ms.saturating_sub(new.from_ms));
+            self.current.until_ms = self.current.until_ms.max(until_ms);
+            return Ok(());
+        }
+        let is_steep =
+            |old: &Posted| product(old.price.abs_diff(new.price), BPS) > product(old.price, max_change_bps);
+        if self
+            .recent
+            .iter()
+            .filter(|old| is_within_a_day(old, new.from_ms))
+            .chain([&self.current])
+            .any(is_steep)
+        {
+            return Err(Error::SteepRateChange.into());
+        }
+        if self.recent.len() >= MAX_CHANGES {
+            return Err(Error::TooManyRateChanges.into());
+        }
+        self.next = Some(new);
+        Ok(())
+    }
+}
+
+fn product(one: u64, other: u64) -> u128 {
+    u128::from(one).saturating_mul(other.into())
+}
+
+/// The exact value of one unit of points in units of POINT. Results that do not fit in 64 bits are `None`.
+#[derive(Debug, Clone, Copy)]
+pub struct Price {
+    numerator: u128,
+    denominator: u128,
+}
+
+impl Price {
+    /// Returns `bps` ten-thousandths of a posted price, for points with these decimals.
+    pub fn new(price: u64, decimals: u8, bps: u64) -> Self {
+        let digits = decimals.saturating_add(PRICE_DECIMALS - POINT_DECIMALS);
+        Self {
+            numerator: product(price, bps),
+            denominator: product(10u64.saturating_pow(digits.into()), BPS),
+        }
+    }
+
+    /// Returns the POINT paid out for units of points, rounded down.
+    pub fn proceeds(self, units: u64) -> Option<u64> {
+        self.numerator.checked_mul(units.into())?.checked_div(self.denominator)?.try_into().ok()
+    }
+
+    /// Returns the POINT charged for units of points, rounded up.
+    pub fn cost(self, units: u64) -> Option<u64> {
+        self.numerator.checked_mul(units.into())?.div_ceil(self.denominator).try_into().ok()
+    }
+
+    /// Returns the most units of points whose cost is within `budget`.
+    pub fn affordable(self, budget: u64) -> Option<u64> {
+        self.denominator.checked_mul(budget.into())?.checked_div(self.numerator)?.try_into().ok()
+    }
+}
+
+pub(crate) fn as_price(price: &u64) -> Part {
+    Part::Quantity { units: *price, decimals: PRICE_DECIMALS, unit: "POINT".into() }
+}

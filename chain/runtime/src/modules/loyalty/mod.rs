@@ -1,0 +1,7 @@
+//! Merchants' points, and their exchange through POINT.
+
+pub mod exchange;
+pub mod point;
+pub mod points;
+pub mod reserve;
+pub mod settlement;

@@ -1,0 +1,40 @@
+//! What the modules share about the asset POINT.
+//! docs/design/points.md describes the protocol.
+
+use wmall_ledger::fee_pot;
+
+pub use crate::framework::helpers::BPS;
+use crate::modules::prelude::*;
+
+/// The id of POINT, once the council has created it.
+pub const POINT: Table<(), AssetId> = Table::new(RESERVE_MODULE, "point");
+/// Number of decimals of POINT.
+pub const POINT_DECIMALS: u8 = 4;
+
+/// Upper bound of the parameters that are amounts: 100 billion POINT.
+pub(crate) const MAX_AMOUNT: u64 = 1_000_000_000_000_000;
+
+pub(crate) const fn parameter(
+    name: &'static str,
+    about: &'static str,
+    default: u64,
+    range: (u64, u64),
+) -> ModuleParameter {
+    ModuleParameter { name, about, default, range, since: 2 }
+}
+
+pub(crate) fn point(context: &Context<'_, '_>) -> Outcome<AssetId> {
+    context.get(&POINT, &()).ok_or(crate::reserve::Error::NoPoint.into())
+}
+
+/// Pays POINT to the ledger's fee account.
+pub(crate) fn pay_fee(context: &mut Context<'_, '_>, from: &AccountId, units: u64) -> Outcome {
+    if units > 0 {
+        context.transfer((from, &fee_pot()), point(context)?, units)?;
+    }
+    Ok(())
+}
+
+pub(crate) fn in_point(units: &u64) -> Part {
+    Part::Quantity { units: *units, decimals: POINT_DECIMALS, unit: "POINT".into() }
+}

@@ -1,0 +1,173 @@
+//! Records a till's awards, reversals and redemptions, each once.
+
+use super::error::Error;
+use super::state::{
+    CUSTODY, Card, Change, Customer, ENTRIES, Entry, Event, ISSUER, PROGRAMS, Program, Recorded, program,
+};
+use crate::members::{self, Right};
+use crate::modules::prelude::*;
+use crate::payments::{MAX_REFERENCE, REFERENCE_RULE};
+use crate::settlement::check_standing;
+
+/// Maximum number of entries in one action.
+pub const MAX_ENTRIES: usize = 256;
+
+/// Issues points. The ledger requires the module to have named its issuing account.
+pub(super) fn issue(context: &mut Context<'_, '_>, to: &AccountId, asset: AssetId, units: u64) -> Outcome {
+    context.pot(ISSUER);
+    if units > 0 {
+        context.issue(to, asset, units)?;
+    }
+    Ok(())
+}
+
+fn award(
+    context: &mut Context<'_, '_>,
+    card: &mut Card,
+    asset: AssetId,
+    customer: Customer,
+    units: u64,
+) -> Outcome {
+    let rest = units.saturating_sub(card.debt);
+    card.debt = card.debt.saturating_sub(units);
+    let to = match (customer, card.account) {
+        (Customer::Account(account), _) => account,
+        (Customer::Member(_), Some(account)) => {
+            card.forwarded = card.forwarded.saturating_add(rest);
+            account
+        }
+        (Customer::Member(_), None) => {
+            card.balance = add(card.balance, rest)?;
+            context.pot(CUSTODY)
+        }
+    };
+    issue(context, &to, asset, rest)
+}
+
+/// Burns up to `units` under a member number, and returns how many were missing.
+fn burn_held(context: &mut Context<'_, '_>, card: &mut Card, asset: AssetId, units: u64) -> Outcome<u64> {
+    let taken = units.min(card.balance);
+    let custody = context.pot(CUSTODY);
+    if taken > 0 {
+        context.burn(&custody, asset, taken)?;
+    }
+    card.balance = card.balance.saturating_sub(taken);
+    Ok(units.saturating_sub(taken))
+}
+
+fn reverse(
+    context: &mut Context<'_, '_>,
+    card: &mut Card,
+    asset: AssetId,
+    customer: Customer,
+    units: u64,
+) -> Outcome {
+    let mut missing = burn_held(context, card, asset, units)?;
+    let wallet = match customer {
+        Customer::Account(account) => Some((account, missing)),
+        Customer::Member(_) => card.account.map(|account| (account, missing.min(card.forwarded))),
+    };
+    if let Some((account, limit)) = wallet {
+        let taken = limit.min(context.holding(&account, asset).balance);
+        if taken > 0 {
+            context.reclaim(&account, asset, taken)?;
+        }
+        (missing, card.forwarded) = (missing.saturating_sub(taken), card.forwarded.saturating_sub(taken));
+    }
+    card.debt = add(card.debt, missing)?;
+    Ok(())
+}
+
+/// Marks units of a sale as reversed, and returns its customer and their number.
+fn take_from_sale(
+    context: &mut Context<'_, '_>,
+    key: &(AccountId, String),
+    units: Option<u64>,
+) -> Outcome<(Customer, u64)> {
+    let sale = context.get(&ENTRIES, key).ok_or(Error::UnknownSale)?;
+    let left = sale.reversible.ok_or(Error::UnknownSale)?;
+    let units = units.unwrap_or(left);
+    let rest = left.checked_sub(units).filter(|_| left > 0).ok_or(Error::AboveSale)?;
+    context.put(&ENTRIES, key, &Recorded { reversible: Some(rest), ..sale });
+    Ok((sale.customer, units))
+}
+
+/// Applies a change, and returns its customer and its units.
+pub(super) fn apply(
+    context: &mut Context<'_, '_>,
+    program: &mut Program,
+    change: &Change,
+) -> Outcome<(Customer, u64)> {
+    let (customer, units) = match change {
+        Change::Award { customer, units } => (*customer, *units),
+        Change::Reverse { sale, units } => {
+            take_from_sale(context, &(program.merchant, sale.clone()), *units)?
+        }
+        Change::Deduct { member, units } | Change::Redeem { member, units } => {
+            (Customer::Member(*member), *units)
+        }
+    };
+    require(context, units > 0, AMOUNT_RULE)?;
+    let asset = program.asset;
+    let debt = Card::update(context, program, &customer, |context, card| {
+        match change {
+            Change::Award { .. } => award(context, card, asset, customer, units)?,
+            Change::Reverse { .. } | Change::Deduct { .. } => reverse(context, card, asset, customer, units)?,
+            Change::Redeem { .. } if burn_held(context, card, asset, units)? > 0 => {
+                return Err(Error::TooFewPoints.into());
+            }
+            Change::Redeem { .. } => {}
+        }
+        Ok(card.debt)
+    })?;
+    Event::Recorded { asset, customer, units, debt }.emit(context);
+    Ok((customer, units))
+}
+
+/// Records all entries in order, or none.
+pub(super) fn record(context: &mut Context<'_, '_>, merchant: &AccountId, entries: Vec<Entry>) -> Outcome {
+    let member = members::authorize(context, merchant, Right::Till)?;
+    require(context, (1..=MAX_ENTRIES).contains(&entries.len()), "an action has 1 to 256 entries")?;
+    let before = program(context, merchant)?;
+    let standing = check_standing(context, &member);
+    let mut program = before;
+    let mut moved = 0u64;
+    for entry in entries {
+        require(context, is_text(&entry.reference, MAX_REFERENCE), REFERENCE_RULE)?;
+        let content = entry.content();
+        let key = (*merchant, entry.reference);
+        match context.get(&ENTRIES, &key) {
+            Some(Recorded { content: first, transaction, height, .. }) if first == content => {
+                Event::Repeated { transaction, height }.emit(context);
+            }
+            Some(_) => {
+                return Err(Error::EntryConflict { reference: key.1 }.into());
+            }
+            None => {
+                let is_award = matches!(entry.change, Change::Award { .. });
+                if is_award {
+                    standing.clone()?;
+                }
+                let (customer, units) = apply(context, &mut program, &entry.change)?;
+                let transaction = context.id;
+                let height = context.sequence.0;
+                context.put(
+                    &ENTRIES,
+                    &key,
+                    &Recorded {
+                        content,
+                        transaction,
+                        height,
+                        customer,
+                        reversible: is_award.then_some(units),
+                    },
+                );
+                moved = add(moved, units)?;
+            }
+        }
+    }
+    if program != before {
+        context.put(&PROGRAMS, merchant, &program);
+    }
+    members::spend(context, merchant, moved)
+}

@@ -1,0 +1,82 @@
+//! Links member numbers to wallets, and moves points between the two.
+
+use super::error::Error;
+use super::state::{CARDS, CUSTODY, Card, Customer, Event, LINKS, MemberId, OFFERS, PROGRAMS, program};
+use crate::members::{self, Right};
+use crate::modules::prelude::*;
+
+/// Offers a member number to a wallet. Only the latest offer of a number can be accepted.
+pub(super) fn offer(
+    context: &mut Context<'_, '_>,
+    merchant: &AccountId,
+    member: MemberId,
+    account: AccountId,
+) -> Outcome {
+    members::authorize(context, merchant, Right::Till)?;
+    let mut program = program(context, merchant)?;
+    context.put(&OFFERS, &(program.asset, account), &member);
+    let balance = Card::update(context, &mut program, &Customer::Member(member), |context, card| {
+        if card.account.is_some_and(|linked| linked != account) && context.sender != *merchant {
+            return Err(context.reject(
+                crate::members::Error::NoRight.into(),
+                "only the merchant's own key can replace a link",
+            ));
+        }
+        card.offered = Some(account);
+        Ok(card.balance)
+    })?;
+    // The offer hands over the balance, which therefore counts against a till's limit.
+    members::spend(context, merchant, balance)
+}
+
+/// Accepts the offer to the sender, if there is one, and moves the balance of the linked number to the sender.
+pub(super) fn accept(context: &mut Context<'_, '_>, merchant: &AccountId) -> Outcome {
+    let mut program = program(context, merchant)?;
+    let account = context.sender;
+    let asset = program.asset;
+    let key = (program.asset, account);
+    let is_open = |member: &MemberId| {
+        let card = context.get(&CARDS, &Customer::Member(*member).position(asset));
+        card.is_some_and(|card| card.offered == Some(account))
+    };
+    let offered = context.get(&OFFERS, &key).filter(is_open);
+    let member = offered.or_else(|| context.get(&LINKS, &key)).ok_or(Error::NoLink)?;
+    Card::update(context, &mut program, &Customer::Member(member), |context, card| {
+        if card.account != Some(account) {
+            offered.ok_or(Error::NoLink)?;
+            (card.account, card.forwarded) = (Some(account), 0);
+        }
+        card.offered = card.offered.filter(|offered| *offered != account);
+        let units = std::mem::take(&mut card.balance);
+        let custody = context.pot(CUSTODY);
+        card.forwarded = card.forwarded.saturating_add(units);
+        if units > 0 {
+            context.transfer((&custody, &account), asset, units)?;
+        }
+        Ok(())
+    })?;
+    context.delete(&OFFERS, &key);
+    context.put(&LINKS, &key, &member);
+    context.put(&PROGRAMS, merchant, &program);
+    Event::Linked { asset, member, account }.emit(context);
+    Ok(())
+}
+
+/// Moves points from the sender back to its member number.
+pub(super) fn give_back(context: &mut Context<'_, '_>, merchant: &AccountId, units: u64) -> Outcome {
+    let mut program = program(context, merchant)?;
+    let account = context.sender;
+    let asset = program.asset;
+    let custody = context.pot(CUSTODY);
+    let member = context.get(&LINKS, &(asset, account)).ok_or(Error::NoLink)?;
+    Card::update(context, &mut program, &Customer::Member(member), |context, card| {
+        if card.account != Some(account) {
+            return Err(Error::NoLink.into());
+        }
+        context.transfer((&account, &custody), asset, units)?;
+        (card.balance, card.forwarded) = (add(card.balance, units)?, card.forwarded.saturating_sub(units));
+        Ok(())
+    })?;
+    context.put(&PROGRAMS, merchant, &program);
+    Ok(())
+}

@@ -1,0 +1,129 @@
+//! The points module: each merchant's points, and the customers that earn and spend them.
+
+mod action;
+mod entries;
+mod error;
+mod execute;
+mod links;
+mod query;
+mod state;
+
+pub use self::action::Act;
+pub use self::entries::MAX_ENTRIES;
+use self::error::Error;
+use self::execute::create;
+pub(crate) use self::execute::{award_purchase, issue_bought};
+use self::query::Query;
+pub(crate) use self::state::program;
+pub use self::state::{
+    CARDS, Card, Change, Customer, ENTRIES, ENTRY_CONFLICT, Entry, Event, MAX_POINTS_DECIMALS, MERCHANTS,
+    MemberId, PROGRAMS, Program, Recorded, members_account,
+};
+use crate::modules::prelude::*;
+use crate::payments::{REFERENCE_RULE, once};
+
+pub(crate) struct Points;
+
+impl Module for Points {
+    const NUMBER: u16 = POINTS_MODULE;
+    const NAME: &'static str = state::NAME;
+    const SINCE: u16 = 2;
+    const ERRORS: &'static [ResultCode] = Error::ALL;
+    const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&PROGRAMS, &MERCHANTS];
+
+    type Act = Act;
+    type Due = NoDue;
+    type Event = Event;
+    type Query = Query;
+    type Section = NoSection;
+
+    fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
+        let sender = context.sender;
+        match act {
+            Act::Create { symbol, name, decimals, fingerprint } => {
+                create(context, symbol, name, decimals, fingerprint)
+            }
+            Act::Record { merchant, entries } => entries::record(context, &merchant, entries),
+            Act::Redeem { units: 0, .. } | Act::Return { units: 0, .. } => {
+                require(context, false, AMOUNT_RULE)
+            }
+            Act::Redeem { merchant, units, ref reference } => {
+                require(context, !reference.is_empty(), REFERENCE_RULE)?;
+                once(context, reference, &act.body(), |context| {
+                    Ok(context.burn(&sender, program(context, &merchant)?.asset, units)?)
+                })
+            }
+            Act::OfferLink { merchant, member, account } => links::offer(context, &merchant, member, account),
+            Act::AcceptLink { merchant } => links::accept(context, &merchant),
+            Act::Return { merchant, units, ref reference } => {
+                once(context, reference, &act.body(), |context| links::give_back(context, &merchant, units))
+            }
+        }
+    }
+
+    /// Serves [`issue_bought`] and [`award_purchase`].
+    fn serve(caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
+        match caller {
+            EXCHANGE_MODULE => {
+                let (merchant, units) = decoded(request)?;
+                let buyer = context.sender;
+                entries::issue(context, &buyer, program(context, &merchant)?.asset, units)
+            }
+            MALL_MODULE => {
+                let (merchant, buyer, units) = decoded(request)?;
+                let mut program = program(context, &merchant)?;
+                let customer = Customer::Account(buyer);
+                entries::apply(context, &mut program, &Change::Award { customer, units })?;
+                context.put(&PROGRAMS, &merchant, &program);
+                Ok(())
+            }
+            _ => Err(Fault::Forbidden.into()),
+        }
+    }
+
+    fn broken_invariant(state: Reader<'_>) -> Result<Option<String>, StateError> {
+        for merchant in all(state, &MERCHANTS)? {
+            let Some(Program { asset, held, debt, .. }) = state.get(&PROGRAMS, &merchant)? else { continue };
+            let cards = page(state, &CARDS, positions(asset.0, 0), usize::MAX)?;
+            let totals =
+                (sum(cards.iter().map(|card| card.balance)), sum(cards.iter().map(|card| card.debt)));
+            if totals != (held.into(), debt.into())
+                || balance(state, &members_account(), asset)? < held.into()
+            {
+                return Ok(Some(format!("the cards of asset {asset} do not add up, or are not covered")));
+            }
+        }
+        Ok(None)
+    }
+
+    fn readers(key: &Key, state: Reader<'_>) -> Result<Vec<Audience>, StateError> {
+        let Some(at) = CARDS.position_of(key) else { return Ok(Vec::new()) };
+        Ok(Vec::from_iter(state.get(&MERCHANTS, &group_of(at))?.map(Audience::Account)))
+    }
+
+    fn owner_of(asset: AssetId, state: Reader<'_>) -> Result<Option<AccountId>, StateError> {
+        state.get(&MERCHANTS, &Position(asset.0.into()))
+    }
+
+    fn first_use(receipt: &Receipt) -> Option<TransactionId> {
+        let [Event::Repeated { transaction, .. }] = Vec::from_iter(Event::of(receipt))[..] else {
+            return None;
+        };
+        Some(transaction)
+    }
+
+    fn describe_event(event: Event) -> Option<Message> {
+        Some(match event {
+            Event::Recorded { asset, units, debt: 0, .. } => {
+                message!("An entry of {amount} recorded", amount = amount(&asset, &units))
+            }
+            Event::Recorded { asset, units, debt, .. } => message!(
+                "An entry of {amount} recorded; the customer owes {debt}",
+                amount = amount(&asset, &units),
+                debt = amount(&asset, &debt)
+            ),
+            Event::Repeated { .. } => message!("The reference was used before, so nothing changed"),
+            Event::Created { .. } | Event::Linked { .. } => return None,
+        })
+    }
+}

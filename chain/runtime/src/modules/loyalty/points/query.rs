@@ -1,0 +1,59 @@
+//! Queries of the points module.
+
+use super::state::{CARDS, Card, Customer, ENTRIES, MERCHANTS, PROGRAMS, Program, Recorded};
+use crate::modules::prelude::*;
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+#[schemars(rename = "PointsQuery")]
+pub(crate) enum Query {
+    /// The points of a merchant.
+    Program(AccountId),
+    /// The points of up to 256 merchants, starting at an asset id.
+    Programs { from: u32 },
+    /// A customer's debt, and the balance and link of a member number.
+    Card { asset: AssetId, customer: Customer },
+    /// The first use of a merchant's reference.
+    Entry { merchant: AccountId, reference: String },
+}
+
+#[derive(Serialize, JsonSchema)]
+#[serde(untagged)]
+#[schemars(rename = "PointsResponse")]
+pub(crate) enum Response {
+    Program(Option<Program>),
+    Programs(Vec<Program>),
+    Card(Card),
+    Entry(Option<Recorded>),
+}
+
+impl ModuleQuery for Query {
+    type Response = Response;
+
+    fn audience(&self) -> Audience {
+        match *self {
+            Self::Program(_) | Self::Programs { .. } => Audience::Everyone,
+            Self::Card { customer: Customer::Account(account), .. }
+            | Self::Entry { merchant: account, .. } => Audience::Account(account),
+            Self::Card { .. } => Audience::Auditors,
+        }
+    }
+
+    fn run(self, state: Reader<'_>) -> Result<Response, StateError> {
+        Ok(match self {
+            Self::Program(merchant) => Response::Program(state.get(&PROGRAMS, &merchant)?),
+            Self::Programs { from } => {
+                let merchants = page(state, &MERCHANTS, from.into()..=u32::MAX.into(), PAGE)?;
+                let programs =
+                    merchants.iter().filter_map(|merchant| state.get(&PROGRAMS, merchant).transpose());
+                Response::Programs(programs.collect::<Result<_, _>>()?)
+            }
+            Self::Card { asset, customer } => {
+                Response::Card(state.get(&CARDS, &customer.position(asset))?.unwrap_or_default())
+            }
+            Self::Entry { merchant, reference } => {
+                Response::Entry(state.get(&ENTRIES, &(merchant, reference))?)
+            }
+        })
+    }
+}

@@ -1,0 +1,228 @@
+//! Merchants' points, customers and references as they are stored.
+
+use wmall_ledger::TableKey;
+
+use super::error::Error;
+use crate::modules::prelude::*;
+use crate::payments::content_of;
+
+/// The points of each merchant.
+pub const PROGRAMS: Table<AccountId, Program> = Table::new(POINTS_MODULE, "programs");
+/// The merchant of each asset that is points, by asset id.
+pub const MERCHANTS: Table<Position, AccountId> = Table::new(POINTS_MODULE, "merchants");
+/// The customers that have anything to record; see [`Customer::position`].
+pub const CARDS: Table<Position, Card> = Table::new(POINTS_MODULE, "cards");
+/// The references that have been used, by merchant and text.
+pub const ENTRIES: Table<(AccountId, String), Recorded> = Table::new(POINTS_MODULE, "entries");
+/// The member numbers that were last offered to an account, and last linked to it.
+pub(super) const OFFERS: Table<(AssetId, AccountId), MemberId> = Table::new(POINTS_MODULE, "offers");
+pub(super) const LINKS: Table<(AssetId, AccountId), MemberId> = Table::new(POINTS_MODULE, "links");
+
+pub(super) const NAME: &str = "points";
+/// The account that issues all points.
+pub(super) const ISSUER: &str = "issuer";
+/// The account that has the points of all member numbers.
+pub(super) const CUSTODY: &str = "members";
+
+/// Result code: the merchant has used the reference for another entry.
+pub const ENTRY_CONFLICT: u16 = 902;
+
+/// Maximum number of decimals of points.
+pub const MAX_POINTS_DECIMALS: u8 = 8;
+
+/// A merchant's points.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "PointsProgram")]
+pub struct Program {
+    /// The merchant's account.
+    pub merchant: AccountId,
+    /// The asset.
+    pub asset: AssetId,
+    /// The asset's decimals.
+    pub decimals: u8,
+    /// Identifies the secret with which the merchant hashes its member numbers.
+    #[serde(with = "Hexadecimal")]
+    pub fingerprint: [u8; 32],
+    /// The units under all member numbers.
+    #[serde(with = "Decimal")]
+    pub held: u64,
+    /// The debts of all customers.
+    #[serde(with = "Decimal")]
+    pub debt: u64,
+}
+
+pub(crate) fn program(context: &Context<'_, '_>, merchant: &AccountId) -> Outcome<Program> {
+    context.get(&PROGRAMS, merchant).ok_or(Error::NoPoints.into())
+}
+
+/// The keyed hash of a number in a merchant's own system.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+pub struct MemberId(#[serde(with = "Hexadecimal")] pub [u8; 16]);
+
+/// The holder of points.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Customer {
+    /// A wallet.
+    Account(AccountId),
+    /// A member number.
+    Member(MemberId),
+}
+
+impl Customer {
+    /// Returns the position in [`CARDS`] of this customer's card for an asset.
+    pub fn position(&self, asset: AssetId) -> Position {
+        position(asset.0, u128::from_be_bytes(self.suffix()))
+    }
+}
+
+/// What a merchant's points record about one customer. For a wallet, only `debt` is used.
+#[derive(Default, Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+pub struct Card {
+    /// The units under the member number.
+    #[serde(with = "Decimal")]
+    pub balance: u64,
+    /// The units that reversals did not find. Later awards pay them first.
+    #[serde(with = "Decimal")]
+    pub debt: u64,
+    /// The linked wallet.
+    pub account: Option<AccountId>,
+    /// The net units that have reached that wallet through the number, and that a reversal may take back.
+    #[serde(with = "Decimal")]
+    pub forwarded: u64,
+    /// The wallet that may accept a link.
+    pub offered: Option<AccountId>,
+}
+
+impl Card {
+    /// Loads a customer's card, applies `change`, and stores the card and the program's new totals.
+    pub(super) fn update<T>(
+        context: &mut Context<'_, '_>,
+        program: &mut Program,
+        customer: &Customer,
+        change: impl FnOnce(&mut Context<'_, '_>, &mut Self) -> Outcome<T>,
+    ) -> Outcome<T> {
+        let at = customer.position(program.asset);
+        let before = context.get(&CARDS, &at).unwrap_or_default();
+        let mut card = before;
+        let result = change(context, &mut card)?;
+        program.held = add(program.held.saturating_sub(before.balance), card.balance)?;
+        program.debt = add(program.debt.saturating_sub(before.debt), card.debt)?;
+        match card {
+            _ if card == before => {}
+            _ if card == Self::default() => context.delete(&CARDS, &at),
+            _ => context.put(&CARDS, &at, &card),
+        }
+        Ok(result)
+    }
+}
+
+/// What a till does to a customer's points. Quantities are at least 1 unit.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(rename = "PointsChange")]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "the variants' descriptions cover their fields")]
+pub enum Change {
+    /// Awards points for a sale. They pay the customer's debt first.
+    Award {
+        customer: Customer,
+        #[serde(with = "Decimal")]
+        units: u64,
+    },
+    /// Takes back points that the sale with this reference awarded: `units` of them, or all that remain.
+    Reverse {
+        sale: String,
+        #[serde(with = "MaybeDecimal")]
+        units: Option<u64>,
+    },
+    /// Takes back points from a member number, for a refund that names no sale.
+    Deduct {
+        member: MemberId,
+        #[serde(with = "Decimal")]
+        units: u64,
+    },
+    /// Spends points under a member number on goods.
+    Redeem {
+        member: MemberId,
+        #[serde(with = "Decimal")]
+        units: u64,
+    },
+}
+
+/// A change with the merchant's id for it.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
+#[schemars(rename = "PointsEntry")]
+pub struct Entry {
+    /// Counts once per merchant. It has 1 to 128 bytes, and no control characters.
+    pub reference: String,
+    /// What happens.
+    pub change: Change,
+}
+
+impl Entry {
+    /// Returns the hash that a retry must match.
+    pub fn content(&self) -> [u8; 32] {
+        content_of(&self.change)
+    }
+}
+
+/// The first use of a merchant's reference.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
+#[schemars(rename = "RecordedEntry")]
+pub struct Recorded {
+    /// See [`Entry::content`].
+    #[serde(with = "Hexadecimal")]
+    pub content: [u8; 32],
+    /// The transaction that used the reference.
+    pub transaction: TransactionId,
+    /// Height of its block.
+    pub height: u64,
+    /// The customer concerned.
+    pub customer: Customer,
+    /// The units of an award that have not been reversed yet. `None` for other entries.
+    #[serde(with = "MaybeDecimal")]
+    pub reversible: Option<u64>,
+}
+
+/// An event of the points module.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(rename = "PointsEvent")]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "the variants' descriptions cover their fields")]
+pub enum Event {
+    /// A merchant created its points.
+    Created { merchant: AccountId, asset: AssetId },
+    /// The next entry of the action moved `units`, and left the customer with `debt`.
+    Recorded {
+        asset: AssetId,
+        customer: Customer,
+        #[serde(with = "Decimal")]
+        units: u64,
+        #[serde(with = "Decimal")]
+        debt: u64,
+    },
+    /// The next entry of the action had no effect, because this transaction had recorded it.
+    Repeated { transaction: TransactionId, height: u64 },
+    /// A member number is linked to a wallet.
+    Linked { asset: AssetId, member: MemberId, account: AccountId },
+}
+
+impl Event {
+    /// Returns the events of this module in a receipt.
+    pub fn of(receipt: &Receipt) -> impl Iterator<Item = Self> {
+        let own = receipt.events.iter().filter(|event| event.module == POINTS_MODULE);
+        own.filter_map(|event| decode(&event.data).ok())
+    }
+
+    pub(super) fn emit(&self, context: &mut Context<'_, '_>) {
+        context.emit(NAME.into(), encode(self));
+    }
+}
+
+/// Returns the account that has the points of all member numbers.
+pub fn members_account() -> AccountId {
+    pot(POINTS_MODULE, CUSTODY)
+}

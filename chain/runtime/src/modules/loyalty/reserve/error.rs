@@ -1,0 +1,34 @@
+//! Result codes of the reserve module.
+
+use crate::modules::prelude::*;
+
+errors! {
+    pub(crate) enum Error;
+    NoPoint = 1000, "no_point",
+        "the council has not created POINT yet",
+        "the council runs `wmall reserve open`";
+    HasPoint = 1001, "has_point",
+        "POINT already exists",
+        "`wmall reserve show` shows it";
+    AboveGatewayLimit = 1002, "above_gateway_limit",
+        "this exceeds the gateway's limit per deposit or per day (reserve.max_deposit, reserve.daily_limit)",
+        "attest a smaller amount, or wait for the next UTC day";
+    NotAttested = 1003, "not_attested",
+        "the gateway has not attested that much money",
+        "withdraw less, or choose another gateway";
+    UnknownWithdrawal = 1004, "unknown_withdrawal",
+        "the gateway has no such open withdrawal; it may have been decided, or have expired",
+        "`wmall reserve withdrawals` lists the open withdrawals";
+    NotInBasket = 1005, "not_in_basket",
+        "the council has not listed these points in the basket",
+        "the council lists them with `wmall reserve list`";
+    AboveCeiling = 1006, "above_ceiling",
+        "this would mint more POINT against these points than their ceiling allows",
+        "mint less; `wmall reserve show` shows the ceiling";
+    Underbacked = 1007, "underbacked",
+        "these points in the basket are worth less than the POINT minted against them",
+        "wait until their rate recovers; `wmall reserve show` shows their value";
+    TooFewInBasket = 1008, "too_few_in_basket",
+        "the basket has too few of these points",
+        "redeem fewer points; `wmall reserve show` shows the basket";
+}

@@ -1,0 +1,123 @@
+//! The reserve module: creates POINT, and mints it against attested money and a basket of points.
+
+mod action;
+mod basket;
+mod error;
+mod execute;
+mod money;
+mod query;
+
+use wmall_ledger::council;
+
+pub use self::action::Act;
+pub use self::basket::{BASKET, Listing, MAX_LISTINGS, Valued, basket};
+pub(crate) use self::error::Error;
+use self::execute::open;
+pub use self::money::{GATEWAYS, Gateway, WITHDRAWAL_FEE, Withdrawal, withdrawal_fee};
+use self::money::{ISSUER, WITHDRAWALS};
+pub use self::query::Backing;
+use self::query::Query;
+use crate::exchange::within_limit;
+use crate::modules::prelude::*;
+use crate::payments::{REFERENCE_RULE, once};
+use crate::point::POINT;
+
+/// Returns the account that has the points in the basket.
+pub fn basket_account() -> AccountId {
+    pot(RESERVE_MODULE, basket::POT)
+}
+
+/// Returns the account that issues POINT, and through which paid withdrawals pass.
+pub fn withdrawals_account() -> AccountId {
+    pot(RESERVE_MODULE, ISSUER)
+}
+
+pub(crate) struct Reserve;
+
+impl Module for Reserve {
+    const NUMBER: u16 = RESERVE_MODULE;
+    const NAME: &'static str = "reserve";
+    const SINCE: u16 = 2;
+    const HAS_DECISIONS: bool = true;
+    const PARAMETERS: &'static [ModuleParameter] =
+        &[money::MAX_DEPOSIT, money::DAILY_LIMIT, WITHDRAWAL_FEE, money::DEADLINE];
+    const ERRORS: &'static [ResultCode] = Error::ALL;
+    const DUE_IS_BATCH: bool = false;
+    const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&POINT, &BASKET, &GATEWAYS];
+
+    type Act = Act;
+    type Due = (u32, u64);
+    type Event = ();
+    type Query = Query;
+    type Section = NoSection;
+
+    fn run(mut act: Act, context: &mut Context<'_, '_>) -> Outcome {
+        // A retry gets a new quote, so the limit is not part of what the reference stands for.
+        let limit = match &mut act {
+            Act::Mint { limit, .. } | Act::Redeem { limit, .. } => std::mem::take(limit),
+            _ => 0,
+        };
+        let body = act.body();
+        match act {
+            Act::Open { .. } | Act::List { .. } if context.sender != council() => {
+                Err(Code::NotCouncil.into())
+            }
+            Act::Attest { units: 0, .. } | Act::Withdraw { units: 0, .. } | Act::Redeem { units: 0, .. } => {
+                require(context, false, AMOUNT_RULE)
+            }
+            Act::Attest { reference, .. } | Act::Withdraw { reference, .. } if reference.is_empty() => {
+                require(context, false, REFERENCE_RULE)
+            }
+            Act::Open { symbol } => open(context, symbol),
+            Act::List { merchant, ceiling, haircut_bps } => {
+                basket::list(context, merchant, ceiling, haircut_bps)
+            }
+            Act::Attest { to, units, reference } => {
+                once(context, &reference, &body, |context| money::attest(context, &to, units))
+            }
+            Act::Withdraw { gateway, units, reference } => once(context, &reference, &body, |context| {
+                money::withdraw(context, gateway, units, &reference)
+            }),
+            Act::Pay { withdrawal } => money::decide(context, withdrawal, true),
+            Act::Decline { withdrawal } => money::decide(context, withdrawal, false),
+            Act::Mint { merchant, units, reference, .. } => once(context, &reference, &body, |context| {
+                within_limit(basket::mint(context, &merchant, units)? >= limit)
+            }),
+            Act::Redeem { merchant, units, reference, .. } => once(context, &reference, &body, |context| {
+                within_limit(basket::redeem(context, &merchant, units)? <= limit)
+            }),
+        }
+    }
+
+    /// Forgets a withdrawal at its deadline, unless it was decided. The ledger returns its hold.
+    fn run_due(due: Self::Due, context: &mut Context<'_, '_>) -> Outcome {
+        let (gateway, id) = due;
+        money::remove(context, gateway, id, false);
+        Ok(())
+    }
+
+    fn broken_invariant(state: Reader<'_>) -> Result<Option<String>, StateError> {
+        let Some(point) = state.get(&POINT, &())? else { return Ok(None) };
+        let gateways = all(state, &GATEWAYS)?;
+        let listings = all(state, &BASKET)?;
+        let backing = gateways
+            .iter()
+            .map(|gateway| gateway.attested)
+            .chain(listings.iter().map(|listing| listing.minted));
+        if state.asset(point)?.map(|asset| asset.supply.into()) != Some(sum(backing)) {
+            return Ok(Some("the supply of POINT differs from attested money plus basket mints".into()));
+        }
+        for Gateway { id, attested, pending, .. } in gateways {
+            let open = page(state, &WITHDRAWALS, positions(id, 0), usize::MAX)?;
+            if pending > attested || sum(open.iter().map(|withdrawal| withdrawal.units)) != pending.into() {
+                return Ok(Some(format!("the withdrawals of member {id} do not add up, or are not covered")));
+            }
+        }
+        for Listing { asset, points, .. } in listings {
+            if balance(state, &basket_account(), asset)? < points.into() {
+                return Ok(Some(format!("the basket's points of asset {asset} are not covered")));
+            }
+        }
+        Ok(None)
+    }
+}

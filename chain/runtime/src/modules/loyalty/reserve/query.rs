@@ -1,0 +1,101 @@
+//! Queries of the reserve module.
+
+use super::basket::{BASKET, Valued, basket, redemption_cost};
+use super::money::{GATEWAYS, Gateway, WITHDRAWALS, Withdrawal};
+use crate::exchange::Market;
+use crate::members::MEMBERS;
+use crate::modules::prelude::*;
+use crate::point::POINT;
+
+/// What stands behind POINT.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Backing {
+    /// The id of POINT.
+    pub asset: AssetId,
+    /// Its supply in units: `money` plus `minted`.
+    #[serde(with = "Decimal")]
+    pub supply: u64,
+    /// The units that gateways have attested.
+    #[serde(with = "Decimal")]
+    pub money: u64,
+    /// The units that are outstanding against the basket.
+    #[serde(with = "Decimal")]
+    pub minted: u64,
+    /// The first 256 gateways.
+    pub gateways: Vec<Gateway>,
+    /// The whole basket.
+    pub basket: Vec<Valued>,
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+#[schemars(rename = "ReserveQuery")]
+pub(crate) enum Query {
+    /// The backing of POINT, at the prices of a time.
+    Backing { at_ms: u64 },
+    /// Up to 256 open withdrawals of a gateway, starting at an id.
+    Withdrawals {
+        gateway: AccountId,
+        #[serde(with = "Decimal")]
+        from: u64,
+    },
+    /// The POINT that depositing `units` of points would mint, or that redeeming them would cost, at a time.
+    Quote {
+        merchant: AccountId,
+        #[serde(with = "Decimal")]
+        units: u64,
+        redeem: bool,
+        at_ms: u64,
+    },
+}
+
+#[derive(Serialize, JsonSchema)]
+#[serde(untagged)]
+#[schemars(rename = "ReserveResponse")]
+pub(crate) enum Response {
+    Backing(Option<Backing>),
+    Withdrawals(Vec<Withdrawal>),
+    Quote(#[serde(with = "MaybeDecimal")] Option<u64>),
+}
+
+pub(super) fn backing(state: Reader<'_>, at_ms: u64) -> Result<Option<Backing>, StateError> {
+    let Some(asset) = state.get(&POINT, &())? else { return Ok(None) };
+    let supply = state.asset(asset)?.map_or(0, |asset| asset.supply);
+    let basket = basket(state, at_ms)?;
+    let minted = basket.iter().map(|valued| valued.listing.minted).fold(0, u64::saturating_add);
+    let gateways = page(state, &GATEWAYS, 0..=u32::MAX.into(), PAGE)?;
+    Ok(Some(Backing { asset, supply, money: supply.saturating_sub(minted), minted, gateways, basket }))
+}
+
+impl ModuleQuery for Query {
+    type Response = Response;
+
+    fn audience(&self) -> Audience {
+        match *self {
+            Self::Backing { .. } | Self::Quote { .. } => Audience::Everyone,
+            Self::Withdrawals { gateway, .. } => Audience::Account(gateway),
+        }
+    }
+
+    fn run(self, state: Reader<'_>) -> Result<Response, StateError> {
+        Ok(match self {
+            Self::Backing { at_ms } => Response::Backing(backing(state, at_ms)?),
+            Self::Withdrawals { gateway, from } => {
+                Response::Withdrawals(match state.get(&MEMBERS, &gateway)? {
+                    Some(gateway) => page(state, &WITHDRAWALS, positions(gateway.id, from), PAGE)?,
+                    None => Vec::new(),
+                })
+            }
+            Self::Quote { merchant, units, redeem, at_ms } => {
+                let Some(market) = Market::read(state, &merchant, at_ms)? else {
+                    return Ok(Response::Quote(None));
+                };
+                let listing = state.get(&BASKET, &Position(market.program.asset.0.into()))?;
+                Response::Quote(listing.and_then(|listing| match redeem {
+                    true => redemption_cost(&market, &listing, units),
+                    false => market.price(BPS.saturating_sub(listing.haircut_bps.into())).proceeds(units),
+                }))
+            }
+        })
+    }
+}

@@ -1,0 +1,128 @@
+//! Executes the actions of the settlement module.
+
+use super::error::Error;
+use super::periods::{self, ARBITRATION, Event, load, save, transfer};
+use super::sales::Sale;
+use super::state::{DISPUTES, Deposit, LineKind, Ruling, STATEMENTS, Statement, statement_position};
+use crate::members::{self, Member, Role};
+use crate::modules::prelude::*;
+use crate::payments::MAX_MEMO;
+use crate::point::in_point;
+
+const REASON_RULE: &str = "a reason has 1 to 256 bytes, without control characters";
+
+/// A movement between a merchant's deposit and the sender.
+#[derive(Encode, Decode)]
+pub(crate) struct Posting {
+    pub(crate) merchant: AccountId,
+    pub(crate) kind: LineKind,
+    pub(crate) units: u64,
+    /// The merchant's fee on the movement.
+    pub(crate) fee_bps: u64,
+}
+
+/// A request of another module.
+#[derive(Encode, Decode)]
+pub(super) enum Request {
+    Post(Posting),
+    Sale(Sale),
+}
+
+/// Makes a movement, and adds it to the merchant's open statement. The calling module must be in [`POSTERS`].
+pub(crate) fn post(context: &mut Context<'_, '_>, posting: Posting) -> Outcome {
+    call(context, SETTLEMENT_MODULE, &Request::Post(posting))
+}
+
+/// Adds a closed order to its merchant's statement. Only the mall may call this.
+pub(crate) fn record_sale(context: &mut Context<'_, '_>, sale: Sale) -> Outcome {
+    call(context, SETTLEMENT_MODULE, &Request::Sale(sale))
+}
+
+/// Returns the result code that keeps a merchant from creating points at this time, if any.
+pub fn obstacle(merchant: &Member, deposit: Option<&Deposit>, now_ms: u64) -> Option<u16> {
+    let of_deposit = match deposit {
+        None => Some(Error::NoDeposit.into()),
+        Some(deposit) => deposit.cover_by_ms.filter(|by| *by <= now_ms).map(|_| Error::DepositOverdue.into()),
+    };
+    merchant.check(Role::Merchant).err().or(of_deposit).map(|failure| failure.code)
+}
+
+/// Fails unless the merchant is active, has joined, and has no overdue shortfall.
+pub(crate) fn check_standing(context: &Context<'_, '_>, merchant: &Member) -> Outcome {
+    obstacle(merchant, load(context, merchant).ok().as_ref(), context.time.0)
+        .map_or(Ok(()), |code| Err(Failure::of(code)))
+}
+
+pub(super) fn deposit(context: &mut Context<'_, '_>, merchant: &Member, units: u64) -> Outcome {
+    let mut deposit = match load(context, merchant) {
+        Ok(deposit) => deposit,
+        Err(_) => {
+            merchant.check(Role::Merchant)?;
+            let first = periods::join(context, merchant);
+            if units < first.required {
+                let reason = format!("the first deposit must be at least {}", in_point(&first.required));
+                return Err(context.reject(Error::BelowRequiredDeposit.into(), reason));
+            }
+            first
+        }
+    };
+    let sender = context.sender;
+    transfer(context, &mut deposit.open, LineKind::Deposit, units, &sender)?;
+    save(context, merchant, deposit);
+    Ok(())
+}
+
+pub(super) fn withdraw(context: &mut Context<'_, '_>, merchant: &Member, units: u64) -> Outcome {
+    merchant.check_not_suspended()?;
+    let mut deposit = load(context, merchant)?;
+    if units > deposit.excess() {
+        let reason = format!("the deposit has an excess of only {}", in_point(&deposit.excess()));
+        return Err(context.reject(Error::BelowRequiredDeposit.into(), reason));
+    }
+    transfer(context, &mut deposit.open, LineKind::Withdrawal, units, &merchant.account)?;
+    save(context, merchant, deposit);
+    members::spend(context, &merchant.account, units)
+}
+
+pub(super) fn unpaid(context: &Context<'_, '_>, merchant: &Member, period: u32) -> Option<Statement> {
+    context
+        .get(&STATEMENTS, &statement_position(merchant.id, period))
+        .filter(|statement| statement.paid.is_none())
+}
+
+pub(super) fn dispute(
+    context: &mut Context<'_, '_>,
+    merchant: &Member,
+    period: u32,
+    reason: String,
+) -> Outcome {
+    require(context, is_text(&reason, MAX_MEMO), REASON_RULE)?;
+    let is_open = |statement: &Statement| statement.dispute.is_none() && context.time.0 < statement.pay_at_ms;
+    let statement = unpaid(context, merchant, period).filter(is_open).ok_or(Error::NotDisputable)?;
+    let statement = Statement { dispute: Some(reason), pay_at_ms: after(context, &ARBITRATION), ..statement };
+    periods::schedule_payment(context, merchant, &statement);
+    context.put(&DISPUTES, &statement_position(merchant.id, period), &());
+    Event::Disputed { merchant: merchant.account, period }.emit(context);
+    Ok(())
+}
+
+pub(super) fn rule(
+    context: &mut Context<'_, '_>,
+    merchant: &AccountId,
+    period: u32,
+    ruling: Ruling,
+) -> Outcome {
+    members::active(context, &ruling.arbiter, Role::Arbiter)?;
+    let merchant = members::member(context, merchant)?;
+    if ruling.arbiter == merchant.account {
+        return Err(Error::OwnDispute.into());
+    }
+    require(context, is_text(&ruling.reason, MAX_MEMO), REASON_RULE)?;
+    let statement = unpaid(context, &merchant, period)
+        .filter(|found| found.dispute.is_some())
+        .ok_or(Error::NotDisputed)?;
+    let fee = statement.period.total(LineKind::Fee);
+    let rule = format!("a refund cannot exceed the statement's fee of {}", in_point(&fee));
+    require(context, ruling.refund <= fee, &rule)?;
+    periods::pay(context, &merchant, Statement { ruling: Some(ruling), ..statement })
+}

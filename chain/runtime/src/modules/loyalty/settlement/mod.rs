@@ -1,0 +1,160 @@
+//! The settlement module: merchants' deposits, and the statements that record every change of them.
+
+mod action;
+mod error;
+mod execute;
+mod periods;
+mod query;
+mod sales;
+mod state;
+
+pub use self::action::Act;
+use self::error::Error;
+pub use self::execute::obstacle;
+pub(crate) use self::execute::{Posting, check_standing, post, record_sale};
+use self::execute::{Request, deposit, dispute, rule, unpaid, withdraw};
+use self::periods::{ARBITRATION, DISPUTE, Due, Event, GRACE, MIN_DEPOSIT, PERIOD, load, save, transfer};
+use self::query::Query;
+pub use self::query::overdue;
+pub(crate) use self::sales::Sale;
+use self::state::SHORTFALLS;
+pub use self::state::{
+    DEPOSITS, Deposit, Line, LineKind, Period, Ruling, STATEMENTS, Statement, Volume, deposits_account,
+    statement_position,
+};
+use crate::members::{self, Right, authorize};
+use crate::modules::prelude::*;
+use crate::payments::once;
+use crate::point::POINT;
+
+/// The modules that may post lines.
+const POSTERS: &[u16] = &[EXCHANGE_MODULE, MALL_MODULE];
+
+pub(crate) struct Settlement;
+
+impl Module for Settlement {
+    const NUMBER: u16 = SETTLEMENT_MODULE;
+    const NAME: &'static str = periods::NAME;
+    const SINCE: u16 = 2;
+    const PARAMETERS: &'static [ModuleParameter] = &[PERIOD, DISPUTE, ARBITRATION, GRACE, MIN_DEPOSIT];
+    const ERRORS: &'static [ResultCode] = Error::ALL;
+    const DUE_IS_BATCH: bool = false;
+    const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&DEPOSITS];
+
+    type Act = Act;
+    type Due = Due;
+    type Event = Event;
+    type Query = Query;
+    type Section = NoSection;
+
+    fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
+        let body = act.body();
+        let arbiter = context.sender;
+        match act {
+            Act::Deposit { units: 0, .. } | Act::Withdraw { units: 0, .. } => {
+                require(context, false, AMOUNT_RULE)
+            }
+            Act::Deposit { merchant, units, reference } => once(context, &reference, &body, |context| {
+                deposit(context, &authorize(context, &merchant, Right::Finance)?, units)
+            }),
+            Act::Withdraw { merchant, units, reference } => once(context, &reference, &body, |context| {
+                withdraw(context, &authorize(context, &merchant, Right::Finance)?, units)
+            }),
+            Act::Dispute { merchant, period, reason } => {
+                dispute(context, &authorize(context, &merchant, Right::Finance)?, period, reason)
+            }
+            Act::Rule { merchant, period, refund, reason } => {
+                rule(context, &merchant, period, Ruling { arbiter, refund, reason })
+            }
+        }
+    }
+
+    fn run_due(due: Self::Due, context: &mut Context<'_, '_>) -> Outcome {
+        match due {
+            Due::Close { merchant } => periods::close(context, &members::member(context, &merchant)?),
+            Due::Pay { merchant, period } => {
+                let merchant = members::member(context, &merchant)?;
+                // A dispute postpones the payment, and a ruling makes it early.
+                let due =
+                    unpaid(context, &merchant, period).filter(|found| found.pay_at_ms <= context.time.0);
+                due.map_or(Ok(()), |statement| periods::pay(context, &merchant, statement))
+            }
+        }
+    }
+
+    /// Serves [`post`] and [`record_sale`].
+    fn serve(caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
+        let Posting { merchant, kind, units, fee_bps } = match decoded(request)? {
+            Request::Post(posting) => posting,
+            Request::Sale(sale) if caller == MALL_MODULE => {
+                sales::book(context, members::member(context, &sale.merchant)?.id, &sale);
+                return Ok(());
+            }
+            Request::Sale(_) => return Err(Fault::Forbidden.into()),
+        };
+        if !POSTERS.contains(&caller) || !kind.is_net() || kind == LineKind::Fee {
+            return Err(Fault::Forbidden.into());
+        }
+        let merchant = members::member(context, &merchant)?;
+        let sender = context.sender;
+        let mut deposit = load(context, &merchant)?;
+        transfer(context, &mut deposit.open, kind, units, &sender)?;
+        let accrued =
+            u128::from(units).saturating_mul(fee_bps.into()).saturating_add(deposit.fee_remainder.into());
+        const WHOLE: u128 = BPS as u128;
+        deposit.open.book(LineKind::Fee, u64::try_from(accrued / WHOLE).map_err(|_| Code::Overflow)?)?;
+        deposit.fee_remainder = (accrued % WHOLE) as u64;
+        save(context, &merchant, deposit);
+        Ok(())
+    }
+
+    fn broken_invariant(state: Reader<'_>) -> Result<Option<String>, StateError> {
+        let Some(point) = state.get(&POINT, &())? else { return Ok(None) };
+        let mut owed = 0u128;
+        for (Position(id), deposit) in state.scan(&DEPOSITS, 0..=u128::MAX, usize::MAX)? {
+            let closed = page(state, &STATEMENTS, positions(id as u32, 0), usize::MAX)?;
+            let mut before = (0, [0; 32]);
+            for period in closed.iter().map(|statement| &statement.period).chain([&deposit.open]) {
+                let closing =
+                    period.lines.iter().map(Line::signed).fold(period.opening.into(), i128::saturating_add);
+                if (period.opening, period.previous) != before || closing != i128::from(period.closing) {
+                    return Ok(Some(format!("statement {} of member {id} does not add up", period.number)));
+                }
+                before = (period.closing, period.hash());
+            }
+            let unpaid = || {
+                closed.iter().filter(|statement| statement.paid.is_none()).map(|statement| &statement.period)
+            };
+            if sum(unpaid().map(Period::proceeds)) != u128::from(deposit.withheld) {
+                return Ok(Some(format!("member {id} withholds another amount than its unpaid statements")));
+            }
+            let fees = unpaid().chain([&deposit.open]).map(|period| period.total(LineKind::Fee));
+            owed = owed.saturating_add(sum(fees.chain([deposit.open.closing])));
+        }
+        let short = all(state, &DEPOSITS)?.iter().filter(|deposit| deposit.cover_by_ms.is_some()).count();
+        if short != all(state, &SHORTFALLS)?.len() {
+            return Ok(Some("the list of shortfalls differs from the deposits".into()));
+        }
+        Ok((balance(state, &deposits_account(), point)? < owed)
+            .then(|| "the deposits are not covered".into()))
+    }
+
+    fn readers(key: &Key, state: Reader<'_>) -> Result<Vec<Audience>, StateError> {
+        let Some(at) = STATEMENTS.position_of(key) else { return Ok(Vec::new()) };
+        Ok(Vec::from_iter(state.get(&members::ROSTER, &group_of(at))?.map(Audience::Account)))
+    }
+
+    fn describe_event(event: Event) -> Option<Message> {
+        Some(match event {
+            Event::Closed { merchant, period, .. } => {
+                message!("Statement {period} of {merchant} closed", period, merchant)
+            }
+            Event::Disputed { merchant, period, .. } => {
+                message!("Statement {period} of {merchant} disputed", period, merchant)
+            }
+            Event::Paid { merchant, period, .. } => {
+                message!("Statement {period} of {merchant} paid", period, merchant)
+            }
+        })
+    }
+}

@@ -1,0 +1,214 @@
+//! Opens, closes and pays the periods of a deposit.
+
+use super::error::Error;
+use super::sales;
+use super::state::{
+    DEPOSITS, DISPUTES, Deposit, LineKind, POT, Period, SHORTFALLS, STATEMENTS, Statement, Volume,
+    statement_position,
+};
+use crate::members::{Member, Status};
+use crate::modules::prelude::*;
+use crate::point::{MAX_AMOUNT, parameter, point};
+use crate::wmall::pay_income;
+
+pub(super) const NAME: &str = "settlement";
+pub(super) const PERIOD: ModuleParameter = parameter(
+    "settlement.period_s",
+    "Length of a statement's period, in seconds",
+    30 * DAY_S,
+    (10, 366 * DAY_S),
+);
+pub(super) const DISPUTE: ModuleParameter = parameter(
+    "settlement.dispute_s",
+    "Time to dispute a closed statement, in seconds",
+    3 * DAY_S,
+    (1, 30 * DAY_S),
+);
+pub(super) const ARBITRATION: ModuleParameter = parameter(
+    "settlement.arbitration_s",
+    "Time to rule on a dispute, in seconds",
+    14 * DAY_S,
+    (1, 90 * DAY_S),
+);
+pub(super) const GRACE: ModuleParameter =
+    parameter("settlement.grace_s", "Time to cover a shortfall, in seconds", 7 * DAY_S, (0, 90 * DAY_S));
+pub(super) const MIN_DEPOSIT: ModuleParameter = parameter(
+    "settlement.min_deposit",
+    "Lowest requirement of a deposit, in units of POINT",
+    1_000_000,
+    (0, MAX_AMOUNT),
+);
+
+/// The highest volume that counts for a period, as a multiple of the requirement.
+const MAX_TURNOVER: u64 = 4;
+
+/// A scheduled action.
+#[derive(Encode, Decode)]
+pub(crate) enum Due {
+    Close { merchant: AccountId },
+    Pay { merchant: AccountId, period: u32 },
+}
+
+#[derive(Encode, Decode, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(rename = "SettlementEvent")]
+pub(crate) enum Event {
+    /// A statement was closed, and the deposit has a new requirement.
+    Closed {
+        merchant: AccountId,
+        period: u32,
+        #[serde(with = "Hexadecimal")]
+        hash: [u8; 32],
+        #[serde(with = "Decimal")]
+        required: u64,
+        cover_by_ms: Option<u64>,
+    },
+    Disputed {
+        merchant: AccountId,
+        period: u32,
+    },
+    Paid {
+        merchant: AccountId,
+        period: u32,
+        #[serde(with = "Decimal")]
+        payout: u64,
+        #[serde(with = "Decimal")]
+        refund: u64,
+    },
+}
+
+impl Event {
+    pub(super) fn emit(&self, context: &mut Context<'_, '_>) {
+        context.emit(NAME.into(), encode(self));
+    }
+}
+
+pub(super) fn load(context: &Context<'_, '_>, merchant: &Member) -> Outcome<Deposit> {
+    context.get(&DEPOSITS, &Position(merchant.id.into())).ok_or(Error::NoDeposit.into())
+}
+
+/// Stores a deposit, and ends its shortfall if that is covered.
+pub(super) fn save(context: &mut Context<'_, '_>, merchant: &Member, mut deposit: Deposit) {
+    let at = Position(merchant.id.into());
+    if deposit.open.closing >= deposit.required && deposit.cover_by_ms.take().is_some() {
+        context.delete(&SHORTFALLS, &at);
+    }
+    context.put(&DEPOSITS, &at, &deposit);
+}
+
+/// Books a movement, and transfers it between the deposit and `account`.
+pub(super) fn transfer(
+    context: &mut Context<'_, '_>,
+    period: &mut Period,
+    kind: LineKind,
+    units: u64,
+    account: &AccountId,
+) -> Outcome {
+    period.book(kind, units)?;
+    let pot = context.pot(POT);
+    if units > 0 {
+        context.transfer(
+            if kind.is_credit() { (account, &pot) } else { (&pot, account) },
+            point(context)?,
+            units,
+        )?;
+    }
+    Ok(())
+}
+
+/// Starts the period after `last`, and schedules its end.
+fn begin(context: &mut Context<'_, '_>, merchant: &Member, last: Option<&Period>) -> Period {
+    let until_ms = after(context, &PERIOD);
+    let opening = last.map_or(0, |last| last.closing);
+    context.schedule(Time(until_ms), encode(&Due::Close { merchant: merchant.account }));
+    Period {
+        merchant: merchant.account,
+        name: merchant.name.clone(),
+        number: last.map_or(1, |last| last.number.saturating_add(1)),
+        from_ms: context.time.0,
+        until_ms,
+        opening,
+        closing: opening,
+        lines: Vec::new(),
+        previous: last.map_or([0; 32], Period::hash),
+    }
+}
+
+/// Returns the empty deposit of a merchant that joins.
+pub(super) fn join(context: &mut Context<'_, '_>, merchant: &Member) -> Deposit {
+    let required = merchant.deposit.max(context.parameter(&MIN_DEPOSIT));
+    let open = begin(context, merchant, None);
+    Deposit {
+        required,
+        cover_by_ms: None,
+        withheld: 0,
+        volumes: [Volume(merchant.deposit); 3],
+        fee_remainder: 0,
+        open,
+    }
+}
+
+pub(super) fn close(context: &mut Context<'_, '_>, merchant: &Member) -> Outcome {
+    let mut deposit = load(context, merchant)?;
+    let mut period = Period { until_ms: context.time.0, ..deposit.open };
+    period.lines.extend(sales::take(context, merchant.id));
+    deposit.open = begin(context, merchant, Some(&period));
+    let [_, older, old] = deposit.volumes;
+    // Trading back and forth is almost free, so the volume that counts is capped.
+    let cap = if deposit.required == 0 { u64::MAX } else { deposit.required.saturating_mul(MAX_TURNOVER) };
+    deposit.volumes = [older, old, Volume(period.total(LineKind::PointsSold).min(cap))];
+    let mean = u64::try_from(sum(deposit.volumes.map(|volume| volume.0)).div_ceil(3)).unwrap_or(u64::MAX);
+    // A revoked merchant gets its whole deposit back once its points are no longer sold.
+    let floor = if merchant.status == Status::Revoked { 0 } else { context.parameter(&MIN_DEPOSIT) };
+    deposit.required = mean.max(floor);
+    deposit.withheld = deposit.withheld.saturating_add(period.proceeds());
+    let is_short = period.closing < deposit.required;
+    if is_short {
+        let by = *deposit.cover_by_ms.get_or_insert(after(context, &GRACE));
+        context.put(&SHORTFALLS, &Position(merchant.id.into()), &(merchant.name.clone(), by));
+    }
+    let hash = period.hash();
+    let required = deposit.required;
+    let cover_by_ms = deposit.cover_by_ms.filter(|_| is_short);
+    Event::Closed { merchant: merchant.account, period: period.number, hash, required, cover_by_ms }
+        .emit(context);
+    save(context, merchant, deposit);
+    let statement = Statement {
+        period,
+        hash,
+        pay_at_ms: after(context, &DISPUTE),
+        dispute: None,
+        ruling: None,
+        paid: None,
+    };
+    schedule_payment(context, merchant, &statement);
+    Ok(())
+}
+
+/// Stores a statement, and schedules its payment.
+pub(super) fn schedule_payment(context: &mut Context<'_, '_>, merchant: &Member, statement: &Statement) {
+    let period = statement.period.number;
+    context.put(&STATEMENTS, &statement_position(merchant.id, period), statement);
+    context.schedule(Time(statement.pay_at_ms), encode(&Due::Pay { merchant: merchant.account, period }));
+}
+
+/// Pays a statement: its fee, less any refund, as income, and its net to the merchant.
+pub(super) fn pay(context: &mut Context<'_, '_>, merchant: &Member, mut statement: Statement) -> Outcome {
+    let mut deposit = load(context, merchant)?;
+    let period = &statement.period;
+    let pot = context.pot(POT);
+    let refund = statement.ruling.as_ref().map_or(0, |ruling| ruling.refund);
+    let fee = period.total(LineKind::Fee).checked_sub(refund).ok_or(Code::OutOfBounds)?;
+    pay_income(context, &pot, Some(merchant.account), fee)?;
+    deposit.open.book(LineKind::Refund, refund)?;
+    deposit.withheld = deposit.withheld.saturating_sub(period.proceeds());
+    let payout = period.proceeds().min(deposit.open.closing.saturating_sub(deposit.required));
+    transfer(context, &mut deposit.open, LineKind::Payout, payout, &merchant.account)?;
+    save(context, merchant, deposit);
+    Event::Paid { merchant: merchant.account, period: period.number, payout, refund }.emit(context);
+    let at = statement_position(merchant.id, period.number);
+    statement.paid = Some(payout);
+    context.put(&STATEMENTS, &at, &statement);
+    context.delete(&DISPUTES, &at);
+    Ok(())
+}

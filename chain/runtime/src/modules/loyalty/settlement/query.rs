@@ -1,0 +1,74 @@
+//! Queries of the settlement module.
+
+use super::sales::SALES_LINES;
+use super::state::{DEPOSITS, DISPUTES, Deposit, Line, SHORTFALLS, STATEMENTS, Statement};
+use crate::members::MEMBERS;
+use crate::modules::prelude::*;
+
+/// Returns the names of the merchants whose shortfall is overdue, among the first 256 with a shortfall.
+///
+/// # Errors
+///
+/// Returns [`StateError`] if the state cannot be read.
+pub fn overdue(state: Reader<'_>, now_ms: u64) -> Result<Vec<String>, StateError> {
+    let short = page(state, &SHORTFALLS, 0..=u32::MAX.into(), PAGE)?;
+    Ok(short.into_iter().filter(|(_, by)| *by <= now_ms).map(|(name, _)| name).collect())
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+#[schemars(rename = "SettlementQuery")]
+pub(crate) enum Query {
+    /// A merchant's deposit, with its open statement.
+    Deposit(AccountId),
+    /// Up to 256 closed statements of a merchant, starting at a period.
+    Statements { merchant: AccountId, from: u32 },
+    /// Up to 256 statements that wait for an arbiter. Those after them appear as these are decided.
+    Disputes,
+    /// The lines that a shop's closed orders will add to the open statement.
+    Sales(AccountId),
+}
+
+#[derive(Serialize, JsonSchema)]
+#[serde(untagged)]
+#[schemars(rename = "SettlementResponse")]
+pub(crate) enum Response {
+    Deposit(Option<Deposit>),
+    Statements(Vec<Statement>),
+    Sales(Vec<Line>),
+}
+
+impl ModuleQuery for Query {
+    type Response = Response;
+
+    fn audience(&self) -> Audience {
+        match *self {
+            Self::Deposit(_) => Audience::Everyone,
+            Self::Statements { merchant, .. } | Self::Sales(merchant) => Audience::Account(merchant),
+            Self::Disputes => Audience::Governance,
+        }
+    }
+
+    fn run(self, state: Reader<'_>) -> Result<Response, StateError> {
+        // No member has the id 0.
+        let id = |merchant: &AccountId| {
+            Ok::<_, StateError>(state.get(&MEMBERS, merchant)?.map_or(0, |member| member.id))
+        };
+        Ok(match self {
+            Self::Deposit(merchant) => {
+                Response::Deposit(state.get(&DEPOSITS, &Position(id(&merchant)?.into()))?)
+            }
+            Self::Statements { merchant, from } => {
+                Response::Statements(page(state, &STATEMENTS, positions(id(&merchant)?, from.into()), PAGE)?)
+            }
+            Self::Sales(merchant) => Response::Sales(
+                state.get(&SALES_LINES, &Position(id(&merchant)?.into()))?.unwrap_or_default(),
+            ),
+            Self::Disputes => {
+                let open = state.scan(&DISPUTES, 0..=u128::MAX, PAGE)?;
+                let statements = open.iter().filter_map(|(at, ())| state.get(&STATEMENTS, at).transpose());
+                Response::Statements(statements.collect::<Result<_, _>>()?)
+            }
+        })
+    }
+}

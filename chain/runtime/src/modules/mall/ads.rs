@@ -1,0 +1,199 @@
+//! Auctions the banner slots and the paid places of keywords, one period ahead.
+//!
+//! An auction keeps one bid more than it has places, because that bid sets the last winner's price. A bid that drops
+//! below it can never matter again, and is returned immediately.
+
+use super::action::{Due, Target};
+use super::error::Error;
+use super::rules::{AD_INCOME, AD_PERIOD, AD_PLACES, MAX_CODE, MIN_BID, period_end};
+use super::state::CODES;
+use super::words::{term, word_term, words};
+use super::{catalogue, shops};
+use crate::members::{self, Member};
+use crate::modules::prelude::*;
+use crate::wmall::{BIDS, in_wmall, listed, treasury};
+
+/// The auctions that are open or running, by the term of their target and their start.
+pub(super) const AD_AUCTIONS: Table<Position, Auction> = Table::new(MALL_MODULE, "auctions");
+/// The positions of the auctions in which each merchant has a bid.
+const BIDDING: Table<Position, u128> = Table::new(MALL_MODULE, "bidding");
+
+/// A merchant's bid. Amounts are in units of WMALL.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "AdBid")]
+pub struct Bid {
+    /// The merchant.
+    pub merchant: AccountId,
+    /// The account that paid the bid, and gets it back.
+    pub payer: AccountId,
+    /// The id of the advertised product.
+    pub product: u32,
+    /// The bid.
+    #[serde(with = "Decimal")]
+    pub units: u64,
+    /// What the place costs. It is 0 until the auction is decided.
+    #[serde(with = "Decimal")]
+    pub price: u64,
+}
+
+/// The auction of one target for one period. It keeps the parameters that held at its first bid.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "AdAuction")]
+pub struct Auction {
+    /// What is auctioned.
+    pub target: Target,
+    /// When bidding ends and the advertising starts, in milliseconds since the Unix epoch.
+    pub from_ms: u64,
+    /// When the advertising ends.
+    pub until_ms: u64,
+    /// Number of winners.
+    pub places: u8,
+    /// The lowest bid, which is also the price of a winner with no bid below it.
+    #[serde(with = "Decimal")]
+    pub min_bid: u64,
+    /// Whether the winners pay their prices. Otherwise they get them back when the advertising ends.
+    pub is_income: bool,
+    /// Whether the advertising has started.
+    pub is_decided: bool,
+    /// The bids, highest first. Once the auction is decided, these are the winners.
+    pub bids: Vec<Bid>,
+}
+
+impl Auction {
+    /// Returns the units of a bid that the module holds.
+    pub(super) fn held(&self, bid: &Bid) -> u64 {
+        match (self.is_decided, self.is_income) {
+            (false, _) => bid.units,
+            (true, false) => bid.price,
+            (true, true) => 0,
+        }
+    }
+}
+
+/// Returns the target with its keyword as search spells it, or `None` if that is not one word.
+pub(super) fn normalised(target: &Target) -> Option<Target> {
+    let Target::Keyword(text) = target else { return Some(Target::Banner) };
+    let [word] = <[String; 1]>::try_from(words(text)).ok().filter(|_| is_text(text, MAX_CODE))?;
+    Some(Target::Keyword(word))
+}
+
+/// `target` must be [`normalised`].
+fn auction_key(target: &Target, from_ms: u64) -> u128 {
+    let term = if let Target::Keyword(word) = target { word_term(word) } else { term("banner", b"") };
+    u128::from(term) << 64 | u128::from(from_ms)
+}
+
+/// Two auctions of a target start at least ten seconds apart, so the seconds of the start tell them apart.
+fn bidding_key(member: u32, auction: u128) -> Position {
+    position(member, auction >> 64 << 32 | u128::from((auction as u64 / 1000) as u32))
+}
+
+fn give_back(context: &mut Context<'_, '_>, to: &AccountId, units: u64) -> Outcome {
+    let pot = context.pot(BIDS);
+    pay(context, &pot, to, listed(context)?, units)
+}
+
+/// Returns what is held of a bid that has left its auction.
+fn release(context: &mut Context<'_, '_>, at: u128, auction: &Auction, bid: &Bid) -> Outcome {
+    context.delete(&BIDDING, &bidding_key(members::member(context, &bid.merchant)?.id, at));
+    give_back(context, &bid.payer, auction.held(bid))
+}
+
+fn next_auction(context: &mut Context<'_, '_>, target: Target) -> (u128, Auction) {
+    let length_ms = context.parameter(&AD_PERIOD).saturating_mul(1000);
+    let from_ms = period_end(context.time.0, length_ms);
+    let at = auction_key(&target, from_ms);
+    let auction = context.get(&AD_AUCTIONS, &Position(at)).unwrap_or_else(|| {
+        context.schedule(Time(from_ms), encode(&Due::Auction(at)));
+        Auction {
+            target,
+            from_ms,
+            until_ms: from_ms.saturating_add(length_ms),
+            places: context.parameter(&AD_PLACES) as u8,
+            min_bid: context.parameter(&MIN_BID),
+            is_income: context.parameter(&AD_INCOME) == 1,
+            is_decided: false,
+            bids: Vec::new(),
+        }
+    });
+    (at, auction)
+}
+
+pub(super) fn bid(
+    context: &mut Context<'_, '_>,
+    merchant: &Member,
+    target: &Target,
+    code: String,
+    units: u64,
+) -> Outcome {
+    let wmall = listed(context)?;
+    let payer = context.sender;
+    let account = shops::trading(context, merchant)?.merchant;
+    let target = normalised(target)
+        .ok_or_else(|| context.reject(Code::OutOfBounds, "a keyword is one word of at most 32 bytes"))?;
+    let Some(id) = context.get(&CODES, &(account, code.clone())) else {
+        let reason =
+            format!("the shop has no product with the code {code:?}; a bid names a product, not a SKU");
+        return Err(context.reject(Error::NotForSale.into(), reason));
+    };
+    let product = catalogue::product(context, id)?;
+    if product.skus.is_empty() {
+        return Err(Error::NotForSale.into());
+    }
+    let (at, mut auction) = next_auction(context, target);
+    let own = auction.bids.iter().position(|bid| bid.merchant == account).map(|own| auction.bids.remove(own));
+    let to_beat = own.or(auction.bids.get(usize::from(auction.places)).copied());
+    let lowest = to_beat.map_or(auction.min_bid, |bid| bid.units.saturating_add(1));
+    if units < lowest {
+        return Err(Error::LowBid { minimum: in_wmall(&lowest) }.into());
+    }
+    auction.bids.push(Bid { merchant: account, payer, product: product.id, units, price: 0 });
+    // The sort is stable, so the earlier of two equal bids wins.
+    auction.bids.sort_by_key(|bid| std::cmp::Reverse(bid.units));
+    let displaced =
+        (auction.bids.len() > usize::from(auction.places).saturating_add(1)).then(|| auction.bids.pop());
+    own.iter().chain(&displaced.flatten()).try_for_each(|bid| release(context, at, &auction, bid))?;
+    let pot = context.pot(BIDS);
+    pay(context, &payer, &pot, wmall, units)?;
+    context.put(&BIDDING, &bidding_key(merchant.id, at), &at);
+    context.put(&AD_AUCTIONS, &Position(at), &auction);
+    Ok(())
+}
+
+/// Decides an auction at the start of its period, and removes it at the end.
+pub(super) fn advance(context: &mut Context<'_, '_>, at: u128) -> Outcome {
+    let mut auction = context.get(&AD_AUCTIONS, &Position(at)).ok_or(Code::Malformed)?;
+    if auction.is_decided {
+        context.delete(&AD_AUCTIONS, &Position(at));
+        return auction.bids.iter().try_for_each(|bid| release(context, at, &auction, bid));
+    }
+    let prices = Vec::from_iter(auction.bids.iter().skip(1).map(|bid| bid.units).chain([auction.min_bid]));
+    for loser in auction.bids.split_off(auction.bids.len().min(auction.places.into())) {
+        release(context, at, &auction, &loser)?;
+    }
+    for (bid, price) in auction.bids.iter_mut().zip(prices) {
+        bid.price = price;
+        give_back(context, &bid.payer, bid.units.saturating_sub(price))?;
+        give_back(context, &treasury(), if auction.is_income { price } else { 0 })?;
+    }
+    auction.is_decided = true;
+    context.schedule(Time(auction.until_ms), encode(&Due::Auction(at)));
+    context.put(&AD_AUCTIONS, &Position(at), &auction);
+    Ok(())
+}
+
+/// Returns the running and the open auction of a target, which must be [`normalised`].
+pub(super) fn of_target(state: Reader<'_>, target: &Target) -> Result<Vec<Auction>, StateError> {
+    page(state, &AD_AUCTIONS, auction_key(target, 0)..=auction_key(target, u64::MAX), PAGE)
+}
+
+/// Returns the winners that advertise on a target now, which must be [`normalised`].
+pub(super) fn winners(state: Reader<'_>, target: &Target) -> Result<Vec<Bid>, StateError> {
+    let running = of_target(state, target)?.into_iter().rfind(|auction| auction.is_decided);
+    Ok(running.map(|auction| auction.bids).unwrap_or_default())
+}
+
+pub(super) fn of_member(state: Reader<'_>, member: u32) -> Result<Vec<Auction>, StateError> {
+    let all = page(state, &BIDDING, positions(member, 0), PAGE)?;
+    all.into_iter().filter_map(|at| state.get(&AD_AUCTIONS, &Position(at)).transpose()).collect()
+}

@@ -1,0 +1,175 @@
+//! An order that is being changed: its state and deadline, its stock, and its payment in escrow.
+//!
+//! The default outcome of a state runs as a scheduled action, which is never retried. Nothing that it calls may
+//! therefore fail or exceed the work limit, whatever the merchant has done since the order was placed.
+
+use super::action::{Due, Event};
+use super::error::Error;
+use super::order::{
+    BOUGHT, Change, DISPUTED, LINES, Line, OPEN, ORDERS, Order, OrderState, Payout, SALES, of_sale, of_shop,
+};
+use super::reports;
+use super::state::{ITEMS, Stock};
+use crate::members::{self, Member};
+use crate::modules::prelude::*;
+use crate::point::point;
+use crate::points::{award_purchase, program};
+use crate::settlement::{Sale, check_standing, record_sale};
+use crate::wmall::{ESCROW, pay_income};
+
+/// The units in one POINT.
+const ONE_POINT: u128 = 10_000;
+
+pub(super) struct Escrow<'c, 'a, 'b> {
+    pub(super) context: &'c mut Context<'a, 'b>,
+    pub(super) order: Order,
+    pub(super) lines: Vec<Line>,
+    pub(super) merchant: Member,
+}
+
+/// Moves units between two of a stock's counts.
+pub(super) fn shift(from: &mut u64, to: &mut u64, units: u32) {
+    (*from, *to) = (from.saturating_sub(units.into()), to.saturating_add(units.into()));
+}
+
+impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
+    pub(super) fn load(context: &'c mut Context<'a, 'b>, id: u64) -> Outcome<Self> {
+        let at = Position(id.into());
+        let (order, lines) =
+            context.get(&ORDERS, &at).zip(context.get(&LINES, &at)).ok_or(Error::UnknownOrder)?;
+        Ok(Self { merchant: members::member(context, &order.merchant)?, context, order, lines })
+    }
+
+    pub(super) fn save(self) {
+        let at = Position(self.order.id.into());
+        self.context.put(&ORDERS, &at, &self.order);
+        self.context.put(&LINES, &at, &self.lines);
+    }
+
+    /// Enters a state, and replaces the deadline. Without one, the order is finished.
+    fn enter(&mut self, state: OrderState, deadline_ms: Option<u64>, note: String) {
+        let Self { context, order, merchant, .. } = self;
+        let at = Position(order.id.into());
+        if order.deadline_ms.is_some() {
+            context.cancel(Position(order.timer));
+        }
+        if order.state == OrderState::Disputed {
+            context.delete(&DISPUTED, &at);
+        }
+        if state == OrderState::Disputed {
+            context.put(&DISPUTED, &at, &order.id);
+        }
+        match deadline_ms {
+            Some(at_ms) => {
+                order.timer = context.schedule_cancellable(Time(at_ms), encode(&Due::Order(order.id))).0
+            }
+            None => context.delete(&OPEN, &of_shop(merchant.id, order.id)),
+        }
+        (order.state, order.deadline_ms) = (state, deadline_ms);
+        order.history.push(Change { state, at_ms: context.time.0, note });
+        Event::Order { order: order.id, state }.emit(context);
+    }
+
+    /// Enters an open state whose length is a parameter.
+    pub(super) fn wait(&mut self, state: OrderState, length: &ModuleParameter, note: String) {
+        self.enter(state, Some(after(self.context, length)), note);
+    }
+
+    /// Enters the state in which the order waits for the last return period to end.
+    pub(super) fn receive(&mut self) {
+        let days = self.lines.iter().filter(|line| line.kept() > 0).map(|line| line.return_days).max();
+        let deadline_ms = self.order.period_end_ms(days.unwrap_or(0), self.context.time.0);
+        self.enter(OrderState::Received, Some(deadline_ms), String::new());
+    }
+
+    /// Changes the stock of each line for which `units` is not 0.
+    pub(super) fn move_stock(&mut self, units: fn(&Line) -> u32, change: fn(&mut Stock, u32)) {
+        for line in self.lines.iter().filter(|line| units(line) > 0) {
+            let key = (self.order.merchant, line.sku.clone());
+            if let Some(mut item) = self.context.get(&ITEMS, &key) {
+                change(&mut item.stock, units(line));
+                self.context.put(&ITEMS, &key, &item);
+            }
+        }
+    }
+
+    /// Pays from the escrow to the buyer.
+    pub(super) fn refund(&mut self, units: u64) -> Outcome {
+        let refunded =
+            self.order.refunded.checked_add(units).filter(|refunded| *refunded <= self.order.total);
+        self.order.refunded = refunded.ok_or(Code::OutOfBounds)?;
+        let escrow = self.context.pot(ESCROW);
+        let point = point(self.context)?;
+        pay(self.context, &escrow, &self.order.buyer, point, units)
+    }
+
+    /// Refunds some `units` of each line, which then stop counting towards the buyer's limits.
+    fn refund_lines(&mut self, units: fn(&Line) -> u32) -> Outcome {
+        for line in self.lines.iter().filter(|line| line.is_limited && units(line) > 0) {
+            let key = (self.order.merchant, line.sku.clone(), self.order.buyer);
+            match self.context.get(&BOUGHT, &key).unwrap_or(0).saturating_sub(units(line)) {
+                0 => self.context.delete(&BOUGHT, &key),
+                left => self.context.put(&BOUGHT, &key, &left),
+            }
+        }
+        self.refund(self.lines.iter().map(|line| line.value(units(line))).fold(0, u64::saturating_add))
+    }
+
+    /// Finishes an order that was not shipped.
+    pub(super) fn abandon(&mut self, state: OrderState, note: String) -> Outcome {
+        self.move_stock(
+            |line| line.quantity,
+            |stock, units| shift(&mut stock.reserved, &mut stock.available, units),
+        );
+        self.refund_lines(|line| line.quantity)?;
+        self.enter(state, None, note);
+        Ok(())
+    }
+
+    /// Refunds the pending return, if there is one.
+    pub(super) fn refund_return(&mut self) -> Outcome {
+        self.refund_lines(|line| line.returning)?;
+        for line in &mut self.lines {
+            line.returned = line.returned.saturating_add(std::mem::take(&mut line.returning));
+        }
+        Ok(())
+    }
+
+    /// Awards the points for `paid` units of POINT, and returns their units. A merchant that may not create points
+    /// now awards none.
+    fn award(&mut self, paid: u64) -> Outcome<u64> {
+        let Self { context, order, merchant, .. } = self;
+        let units =
+            u64::try_from(u128::from(paid).saturating_mul(order.earn.into()) / ONE_POINT).unwrap_or(0);
+        let asset = program(context, &order.merchant).ok().and_then(|program| context.asset(program.asset));
+        let fits = asset.is_some_and(|asset| asset.supply.checked_add(units).is_some());
+        if units == 0 || !fits || check_standing(context, merchant).is_err() {
+            return Ok(0);
+        }
+        award_purchase(context, &order.merchant, &order.buyer, units).map(|()| units)
+    }
+
+    /// Pays out what is left in escrow. A pending return is dropped.
+    pub(super) fn close(&mut self, note: String) -> Outcome {
+        self.lines.iter_mut().for_each(|line| line.returning = 0);
+        let kept = self.order.kept();
+        let Order { id, merchant, referrer, total, refunded, .. } = self.order.clone();
+        let [fee, commission] =
+            [self.order.fee_bps, self.order.referral_bps].map(|bps| portion(kept, bps.into(), BPS));
+        let proceeds = kept.saturating_sub(fee).saturating_sub(commission);
+        let escrow = self.context.pot(ESCROW);
+        let point = point(self.context)?;
+        pay(self.context, &escrow, &merchant, point, proceeds)?;
+        pay(self.context, &escrow, &referrer.unwrap_or(merchant), point, commission)?;
+        pay_income(self.context, &escrow, Some(merchant), fee)?;
+        self.order.payout = Some(Payout { proceeds, fee, commission, points: self.award(kept)? });
+        record_sale(self.context, Sale { merchant, total, refunded, fee, commission, proceeds })?;
+        self.context.put(&SALES, &of_sale(self.merchant.id, self.context.time.0, id), &id);
+        if kept > 0 {
+            reports::count(self.context, &self.order.buyer, &self.lines);
+        }
+        let is_returned = self.lines.iter().all(|line| line.kept() == 0);
+        self.enter(if is_returned { OrderState::Returned } else { OrderState::Closed }, None, note);
+        Ok(())
+    }
+}

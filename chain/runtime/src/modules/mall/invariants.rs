@@ -1,0 +1,60 @@
+//! Checks the mall's tables against each other and against the balances of its accounts.
+
+use std::collections::BTreeMap;
+
+use super::ads::AD_AUCTIONS;
+use super::index;
+use super::order::{LINES, OPEN, ORDERS, Order};
+use super::state::{ITEMS, PRODUCTS, SHOPS, Stock};
+use crate::members::ROSTER;
+use crate::modules::prelude::*;
+use crate::point::POINT;
+use crate::wmall::{BIDS, ESCROW, STAKES, WMALL};
+
+fn is_settled(order: &Order) -> bool {
+    let paid = order.payout.map_or(0, |payout| sum([payout.proceeds, payout.fee, payout.commission]));
+    order.refunded <= order.total && (order.deadline_ms.is_some() || paid == u128::from(order.kept()))
+}
+
+pub(super) fn broken(state: Reader<'_>) -> Result<Option<String>, StateError> {
+    let orders = all(state, &ORDERS)?;
+    let products = all(state, &PRODUCTS)?;
+    let listed =
+        products.iter().flat_map(|product| product.skus.iter().map(|sku| (product.merchant, sku.clone())));
+    let mut reserved: BTreeMap<(AccountId, String), u64> = listed.map(|key| (key, 0)).collect();
+    for order in orders.iter().filter(|order| order.awaits_shipping()) {
+        for line in state.get(&LINES, &Position(order.id.into()))?.unwrap_or_default() {
+            let units = reserved.entry((order.merchant, line.sku)).or_default();
+            *units = units.saturating_add(line.quantity.into());
+        }
+    }
+    for (key, ordered) in reserved {
+        let Stock { received, available, reserved, sold } =
+            state.get(&ITEMS, &key)?.map(|item| item.stock).unwrap_or_default();
+        if sum([available, reserved, sold]) != received.into() || reserved != ordered {
+            return Ok(Some(format!("the stock of {:?} does not add up", key.1)));
+        }
+    }
+    let open = Vec::from_iter(orders.iter().filter(|order| order.deadline_ms.is_some()).map(Order::kept));
+    let shops =
+        all(state, &ROSTER)?.into_iter().filter_map(|merchant| state.get(&SHOPS, &merchant).transpose());
+    let stakes = sum(shops.collect::<Result<Vec<_>, _>>()?.iter().map(|shop| shop.stake));
+    let bids = sum(all(state, &AD_AUCTIONS)?.iter().flat_map(|one| one.bids.iter().map(|bid| one.held(bid))));
+    // Anyone can transfer to a module's account, so a balance may exceed what is owed.
+    let covers = |name, asset: Option<_>, owed| {
+        Ok::<_, StateError>(
+            asset.map_or(Ok(0), |asset| balance(state, &pot(MALL_MODULE, name), asset))? >= owed,
+        )
+    };
+    let point = state.get(&POINT, &())?;
+    let wmall = state.get(&WMALL, &())?;
+    let checks = [
+        (orders.iter().all(is_settled), "an order has paid out another amount than it received"),
+        (open.len() == all(state, &OPEN)?.len(), "the index of open orders differs from the orders"),
+        (covers(ESCROW, point, sum(open))?, "the escrow does not cover the open orders"),
+        (covers(STAKES, point, stakes)?, "the stakes are not covered"),
+        (covers(BIDS, wmall, bids)?, "the bids are not covered"),
+        (index::is_consistent(state, &products)?, "the search index differs from the products"),
+    ];
+    Ok(checks.into_iter().find(|(holds, _)| !holds).map(|(_, broken)| broken.into()))
+}

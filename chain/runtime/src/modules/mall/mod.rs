@@ -1,0 +1,115 @@
+//! The mall module: shops and their catalogues, orders with payment in escrow, advertising, and market reports.
+//! docs/design/mall.md describes the rules.
+
+mod action;
+mod ads;
+mod catalogue;
+mod error;
+mod escrow;
+mod index;
+mod invariants;
+mod order;
+mod place;
+mod query;
+mod reports;
+mod rules;
+mod shops;
+mod state;
+mod steps;
+mod storefront;
+mod words;
+
+use self::action::Due;
+pub use self::action::{
+    Act, Conversion, Event, Listing, Purchase, Step, StockChange, Target, Units, Variant,
+};
+pub use self::ads::{Auction, Bid};
+use self::error::Error;
+pub use self::index::Category;
+pub use self::order::{Change, Delivery, LINES, Line, ORDERS, Order, OrderState, Payout};
+pub use self::query::{Query, WholeOrder};
+pub use self::reports::{Group, Report};
+pub use self::rules::{
+    DEFAULT_RETURN_DAYS, MAX_LINES, MAX_LISTINGS, MAX_VARIANTS, MIN_GROUP, PAGE_SIZE, STAKE,
+};
+pub use self::state::{Attribute, Details, FileHash, PRODUCTS, Product, Ratings, SHOPS, Shop, Stock, Terms};
+pub use self::steps::Party;
+pub use self::storefront::{Offer, OfferedVariant, Results, Search, score};
+use crate::members::{Right, authorize};
+use crate::modules::prelude::*;
+use crate::payments::once;
+
+pub(crate) struct Mall;
+
+impl Module for Mall {
+    const NUMBER: u16 = MALL_MODULE;
+    const NAME: &'static str = action::NAME;
+    const SINCE: u16 = 3;
+    const PARAMETERS: &'static [ModuleParameter] = rules::PARAMETERS;
+    const ERRORS: &'static [ResultCode] = Error::ALL;
+    const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&SHOPS, &PRODUCTS];
+
+    type Act = Act;
+    type Due = Due;
+    type Event = Event;
+    type Query = Query;
+    type Section = NoSection;
+
+    fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
+        match act {
+            Act::Open(terms) => shops::open(context, terms),
+            Act::Close => shops::close(context),
+            Act::Unstake => shops::unstake(context),
+            Act::List { merchant, products } => {
+                catalogue::list(context, &authorize(context, &merchant, Right::Finance)?, products)
+            }
+            Act::Delist { merchant, skus } => {
+                catalogue::delist(context, authorize(context, &merchant, Right::Finance)?.account, skus)
+            }
+            Act::Stock { merchant, ref sku, change, ref reference } => {
+                once(context, reference, &act.body(), |context| {
+                    authorize(context, &merchant, Right::Till)
+                        .or_else(|_| authorize(context, &merchant, Right::Finance))?;
+                    catalogue::change_stock(context, &(merchant, sku.clone()), change)
+                })
+            }
+            Act::Place(purchase) => {
+                // A retry gets new prices and seals the address again, so a reference stands only for the goods.
+                let goods =
+                    Body { module: MALL_MODULE, payload: encode(&(purchase.merchant, &purchase.lines)) };
+                once(context, &purchase.reference.clone(), &goods, |context| place::place(context, *purchase))
+            }
+            Act::Update { order, step } => steps::take(context, order, step),
+            Act::Bid { merchant, target, product, units } => {
+                ads::bid(context, &authorize(context, &merchant, Right::Finance)?, &target, product, units)
+            }
+            Act::BuyReport { merchant, until_ms, limit } => {
+                reports::buy(context, &authorize(context, &merchant, Right::Finance)?, until_ms, limit)
+            }
+        }
+    }
+
+    fn run_due(due: Self::Due, context: &mut Context<'_, '_>) -> Outcome {
+        match due {
+            Due::Order(order) => steps::expire(context, order),
+            Due::Auction(at) => ads::advance(context, at),
+        }
+    }
+
+    fn broken_invariant(state: Reader<'_>) -> Result<Option<String>, StateError> {
+        invariants::broken(state)
+    }
+
+    fn readers(key: &Key, state: Reader<'_>) -> Result<Vec<Audience>, StateError> {
+        let Some(at) = ORDERS.position_of(key).or(LINES.position_of(key)) else { return Ok(Vec::new()) };
+        // That an order does not exist is no secret.
+        let Some(order) = state.get(&ORDERS, &at)? else { return Ok(vec![Audience::Everyone]) };
+        let arbiters = order.entered_ms(OrderState::Disputed).map(|_| Audience::Governance);
+        Ok([order.buyer, order.merchant].map(Audience::Account).into_iter().chain(arbiters).collect())
+    }
+
+    fn describe_event(event: Event) -> Option<Message> {
+        let Event::Order { order, state } = event;
+        Some(message!("Order {order} is {state}", order, state = Part::term(state)))
+    }
+}

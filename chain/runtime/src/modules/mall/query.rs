@@ -1,0 +1,225 @@
+//! The mall's queries, and who may run each.
+
+use super::action::Target;
+use super::ads::{self, Auction};
+use super::index::Category;
+use super::order::{
+    DISPUTED, LINES, Line, MAX_NUMBER, OPEN, ORDERS, Order, OrderState, PURCHASES, SALES, SHOP_ORDERS,
+    of_buyer, of_sale, of_shop,
+};
+use super::reports::{self, Group, Report};
+use super::rules::{MAX_LINES, PAGE_SIZE};
+use super::state::{CATALOGUES, SHOPS, Shop};
+use super::storefront::{self, Offer, OfferedVariant, Results, Search, Shelf};
+use crate::members::MEMBERS;
+use crate::modules::prelude::*;
+
+/// The number of lines after which a response with sales ends.
+const MAX_SALES_LINES: usize = 8192;
+
+/// An order with its lines.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct WholeOrder {
+    /// The order.
+    #[serde(flatten)]
+    pub order: Order,
+    /// Its lines, by SKU.
+    pub lines: Vec<Line>,
+}
+
+/// A query of the mall module. `at_ms` is the current time.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+#[schemars(rename = "MallQuery")]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "the variants' descriptions cover their fields")]
+pub enum Query {
+    /// A merchant's shop.
+    Shop(AccountId),
+    /// A product with its variants.
+    Product { id: u32, at_ms: u64 },
+    /// The variants with up to 1,400 SKUs of a shop, each null if it is not listed.
+    Variants { merchant: AccountId, skus: Vec<String> },
+    /// Up to 24 products that match.
+    Search(Search),
+    /// The 100 largest categories.
+    Categories,
+    /// The products in the banner slots.
+    Banners { at_ms: u64 },
+    /// Up to 256 products of a shop with their stock, starting at an id.
+    Catalogue { merchant: AccountId, from: u32, at_ms: u64 },
+    /// An order with its lines, if `party` is its buyer or its merchant. Auditors need no party.
+    Order { id: u64, party: Option<AccountId> },
+    /// An order with its lines, if it has been disputed.
+    Dispute(u64),
+    /// Up to 24 orders that wait for an arbiter, starting at a number.
+    Disputes { from: u64 },
+    /// Up to 24 orders of a buyer, newest first, below a number.
+    Purchases { buyer: AccountId, before: Option<u64> },
+    /// Up to 24 orders of a shop, newest first, below a number.
+    Orders { merchant: AccountId, only_open: bool, before: Option<u64> },
+    /// Up to 256 orders of a shop that closed from `from_ms` until before `until_ms`, in order of closing. Of those
+    /// that closed at `from_ms`, only numbers from `from_order` on count. The last response is empty.
+    Sales { merchant: AccountId, from_ms: u64, from_order: u64, until_ms: u64 },
+    /// The running and the open auction of a target.
+    Auctions(Target),
+    /// Up to 256 auctions in which a merchant has a bid.
+    Bids(AccountId),
+    /// The 52 newest market reports.
+    Reports { merchant: AccountId, at_ms: u64 },
+    /// The groups of a market report, or null if the merchant has not bought it.
+    Report { merchant: AccountId, until_ms: u64 },
+}
+
+#[derive(Serialize, JsonSchema)]
+#[serde(untagged)]
+#[schemars(rename = "MallResponse")]
+pub(crate) enum Response {
+    Shop(Option<Shop>),
+    Product(Option<Offer>),
+    Variants(Vec<Option<OfferedVariant>>),
+    Results(Results),
+    Categories(Vec<Category>),
+    Offers(Vec<Offer>),
+    Order(Option<WholeOrder>),
+    Orders(Vec<Order>),
+    Sales(Vec<WholeOrder>),
+    Auctions(Vec<Auction>),
+    Reports(Vec<Report>),
+    Report(Option<Vec<Group>>),
+}
+
+fn whole(state: Reader<'_>, id: u64) -> Result<Option<WholeOrder>, StateError> {
+    let at = Position(id.into());
+    Ok(state
+        .get(&ORDERS, &at)?
+        .zip(state.get(&LINES, &at)?)
+        .map(|(order, lines)| WholeOrder { order, lines }))
+}
+
+/// Returns the first orders of an index between two positions.
+fn orders(
+    state: Reader<'_>,
+    index: &Table<Position, u64>,
+    [first, last]: [Position; 2],
+) -> Result<Vec<Order>, StateError> {
+    let ids = page(state, index, first.0..=last.0, PAGE_SIZE)?;
+    ids.into_iter().filter_map(|id| state.get(&ORDERS, &Position(id.into())).transpose()).collect()
+}
+
+fn sales(state: Reader<'_>, [first, end]: [Position; 2]) -> Result<Vec<WholeOrder>, StateError> {
+    let mut all = Vec::new();
+    let mut lines = 0usize;
+    for id in if first < end { page(state, &SALES, first.0..=end.0, PAGE)? } else { Vec::new() } {
+        all.extend(whole(state, id)?.inspect(|order| lines = lines.saturating_add(order.lines.len())));
+        if lines >= MAX_SALES_LINES {
+            break;
+        }
+    }
+    Ok(all)
+}
+
+impl Query {
+    /// Returns the query for the page of orders that follows this order. Other queries stay unchanged.
+    #[must_use]
+    pub fn after(mut self, order: u64) -> Self {
+        match &mut self {
+            Self::Purchases { before, .. } | Self::Orders { before, .. } => *before = Some(order),
+            Self::Disputes { from } => *from = order.saturating_add(1),
+            _ => {}
+        }
+        self
+    }
+}
+
+impl ModuleQuery for Query {
+    type Response = Response;
+
+    fn audience(&self) -> Audience {
+        match *self {
+            Self::Shop(_)
+            | Self::Product { .. }
+            | Self::Variants { .. }
+            | Self::Search(_)
+            | Self::Categories
+            | Self::Banners { .. }
+            | Self::Auctions(_) => Audience::Everyone,
+            Self::Catalogue { merchant: account, .. }
+            | Self::Order { party: Some(account), .. }
+            | Self::Purchases { buyer: account, .. }
+            | Self::Orders { merchant: account, .. }
+            | Self::Sales { merchant: account, .. }
+            | Self::Bids(account)
+            | Self::Reports { merchant: account, .. }
+            | Self::Report { merchant: account, .. } => Audience::Account(account),
+            Self::Dispute(_) | Self::Disputes { .. } => Audience::Governance,
+            Self::Order { party: None, .. } => Audience::Auditors,
+        }
+    }
+
+    fn run(self, state: Reader<'_>) -> Result<Response, StateError> {
+        // No member has the id 0, and no order the number 0.
+        let member =
+            |merchant| Ok::<_, StateError>(state.get(&MEMBERS, &merchant)?.map_or(0, |member| member.id));
+        let below = |before: Option<u64>| [before.map_or(MAX_NUMBER, |before| before.saturating_sub(1)), 0];
+        Ok(match self {
+            Self::Shop(merchant) => Response::Shop(state.get(&SHOPS, &merchant)?),
+            Self::Product { id, at_ms } => Response::Product(Shelf::new(state, at_ms).offer(id, false)?),
+            Self::Variants { merchant, skus } => {
+                let all = skus
+                    .into_iter()
+                    .take(MAX_LINES)
+                    .map(|sku| storefront::variant(state, (merchant, sku), false));
+                Response::Variants(all.collect::<Result<_, _>>()?)
+            }
+            Self::Search(search) => Response::Results(storefront::search(state, &search)?),
+            Self::Categories => Response::Categories(storefront::categories(state)?),
+            Self::Banners { at_ms } => {
+                Response::Offers(storefront::advertised(state, &[Target::Banner], at_ms)?)
+            }
+            Self::Catalogue { merchant, from, at_ms } => {
+                let ids = page(state, &CATALOGUES, positions(member(merchant)?, from.into()), PAGE)?;
+                let mut shelf = Shelf::new(state, at_ms);
+                let all = ids.into_iter().filter_map(|id| shelf.offer(id, true).transpose());
+                Response::Offers(all.collect::<Result<_, _>>()?)
+            }
+            Self::Order { id, party } => {
+                Response::Order(whole(state, id)?.filter(|WholeOrder { order, .. }| {
+                    party.is_none_or(|party| [order.buyer, order.merchant].contains(&party))
+                }))
+            }
+            Self::Dispute(id) => Response::Order(
+                whole(state, id)?.filter(|found| found.order.entered_ms(OrderState::Disputed).is_some()),
+            ),
+            Self::Disputes { from } => {
+                Response::Orders(orders(state, &DISPUTED, [from, u64::MAX].map(|id| Position(id.into())))?)
+            }
+            Self::Purchases { buyer, before } => {
+                let mut all = orders(state, &PURCHASES, below(before).map(|id| of_buyer(&buyer, id)))?;
+                // The index has only a prefix of the buyer's id.
+                all.retain(|order| order.buyer == buyer);
+                Response::Orders(all)
+            }
+            Self::Orders { merchant, only_open, before } => {
+                let member = member(merchant)?;
+                let index = if only_open { OPEN } else { SHOP_ORDERS };
+                Response::Orders(orders(state, &index, below(before).map(|id| of_shop(member, id)))?)
+            }
+            Self::Sales { merchant, from_ms, from_order, until_ms } => {
+                let member = member(merchant)?;
+                Response::Sales(sales(
+                    state,
+                    [of_sale(member, from_ms, from_order), of_sale(member, until_ms, 0)],
+                )?)
+            }
+            Self::Auctions(target) => Response::Auctions(
+                ads::normalised(&target).map_or(Ok(Vec::new()), |target| ads::of_target(state, &target))?,
+            ),
+            Self::Bids(merchant) => Response::Auctions(ads::of_member(state, member(merchant)?)?),
+            Self::Reports { merchant, at_ms } => Response::Reports(reports::list(state, merchant, at_ms)?),
+            Self::Report { merchant, until_ms } => {
+                Response::Report(reports::read(state, merchant, until_ms)?)
+            }
+        })
+    }
+}

@@ -1,0 +1,154 @@
+//! Market reports: the sales of all shops by category, for merchants that have bought them.
+//!
+//! Only the totals of a finished period are served. Two readings of an open period would reveal the order between them.
+
+use std::collections::BTreeMap;
+
+use super::error::Error;
+use super::index::CATEGORIES;
+use super::order::Line;
+use super::rules::{MIN_GROUP, REPORT_PERIOD, REPORT_PRICE, period_end};
+use crate::members::{Member, Role};
+use crate::modules::prelude::*;
+use crate::wmall::pay_income;
+
+/// The totals by the end of their period and the term of their category.
+const TOTALS: Table<Position, Totals> = Table::new(MALL_MODULE, "totals");
+/// The categories with at least [`MIN_GROUP`] buyers, at their positions in [`TOTALS`].
+const GROUPS: Table<Position, ()> = Table::new(MALL_MODULE, "groups");
+/// The buyers that count in an entry of [`TOTALS`].
+const COUNTED: Table<(u128, AccountId), ()> = Table::new(MALL_MODULE, "counted");
+/// The start and the end of each period that has a group, newest first.
+const PERIODS: Table<Position, (u64, u64)> = Table::new(MALL_MODULE, "periods");
+/// The reports that merchants have bought, by the end of their period.
+const OWNED: Table<(AccountId, u64), ()> = Table::new(MALL_MODULE, "owned-reports");
+
+/// Maximum number of reports in a list, and of groups in a report.
+const MAX_REPORTS: usize = 52;
+const MAX_GROUPS: usize = 4096;
+
+#[derive(Default, Encode, Decode)]
+struct Totals {
+    buyers: u32,
+    units: u64,
+    sales: u64,
+}
+
+/// The sales of one category in all shops.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "ReportGroup")]
+pub struct Group {
+    /// The category.
+    pub category: String,
+    /// Number of different buyers, at least 20.
+    pub buyers: u32,
+    /// The units that they kept.
+    pub units: u64,
+    /// The price of those units, in units of POINT.
+    #[serde(with = "Decimal")]
+    pub sales: u64,
+}
+
+/// A market report that is for sale.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "MarketReport")]
+pub struct Report {
+    /// Start of its period, in milliseconds since the Unix epoch.
+    pub from_ms: u64,
+    /// End of its period, which identifies the report.
+    pub until_ms: u64,
+    /// Its price, in units of POINT.
+    #[serde(with = "Decimal")]
+    pub price: u64,
+    /// Whether the merchant has bought it.
+    pub is_bought: bool,
+}
+
+fn group_key(until_ms: u64, category: u64) -> u128 {
+    u128::from(until_ms) << 64 | u128::from(category)
+}
+
+/// Adds the lines of an order that closes.
+pub(super) fn count(context: &mut Context<'_, '_>, buyer: &AccountId, lines: &[Line]) {
+    let length_ms = context.parameter(&REPORT_PERIOD).saturating_mul(1000);
+    let until_ms = period_end(context.time.0, length_ms);
+    let mut categories = BTreeMap::<u64, (u64, u64)>::new();
+    for line in lines.iter().filter(|line| line.kept() > 0) {
+        let (units, sales) = categories.entry(line.category).or_default();
+        (*units, *sales) =
+            (units.saturating_add(line.kept().into()), sales.saturating_add(line.value(line.kept())));
+    }
+    let mut has_group = false;
+    for (category, (units, sales)) in categories {
+        let at = group_key(until_ms, category);
+        let mut totals = context.get(&TOTALS, &Position(at)).unwrap_or_default();
+        (totals.units, totals.sales) =
+            (totals.units.saturating_add(units), totals.sales.saturating_add(sales));
+        if context.get(&COUNTED, &(at, *buyer)).is_none() {
+            context.put(&COUNTED, &(at, *buyer), &());
+            totals.buyers = totals.buyers.saturating_add(1);
+            if totals.buyers == MIN_GROUP {
+                context.put(&GROUPS, &Position(at), &());
+                has_group = true;
+            }
+        }
+        context.put(&TOTALS, &Position(at), &totals);
+    }
+    if has_group {
+        context.put(&PERIODS, &Position((!until_ms).into()), &(until_ms.saturating_sub(length_ms), until_ms));
+    }
+}
+
+/// Buys a report. Buying it again costs nothing.
+pub(super) fn buy(context: &mut Context<'_, '_>, merchant: &Member, until_ms: u64, limit: u64) -> Outcome {
+    merchant.check(Role::Merchant)?;
+    let key = (merchant.account, until_ms);
+    let payer = context.sender;
+    context
+        .get(&PERIODS, &Position((!until_ms).into()))
+        .filter(|_| until_ms <= context.time.0)
+        .ok_or(Error::NoReport)?;
+    let price = if context.get(&OWNED, &key).is_some() { 0 } else { context.parameter(&REPORT_PRICE) };
+    if price > limit {
+        return Err(Error::TermsChanged.into());
+    }
+    context.put(&OWNED, &key, &());
+    pay_income(context, &payer, None, price)
+}
+
+/// Returns the newest reports that have ended by a time.
+pub(super) fn list(state: Reader<'_>, merchant: AccountId, at_ms: u64) -> Result<Vec<Report>, StateError> {
+    let price = state.module_parameter(&REPORT_PRICE)?.0;
+    let report = |(from_ms, until_ms)| {
+        Ok(Report {
+            from_ms,
+            until_ms,
+            price,
+            is_bought: state.get(&OWNED, &(merchant, until_ms))?.is_some(),
+        })
+    };
+    page(state, &PERIODS, (!at_ms).into()..=u64::MAX.into(), MAX_REPORTS)?.into_iter().map(report).collect()
+}
+
+/// Returns a report's groups with the highest sales first, or `None` if the merchant has not bought it.
+pub(super) fn read(
+    state: Reader<'_>,
+    merchant: AccountId,
+    until_ms: u64,
+) -> Result<Option<Vec<Group>>, StateError> {
+    if state.get(&OWNED, &(merchant, until_ms))?.is_none() {
+        return Ok(None);
+    }
+    let mut groups = Vec::new();
+    for (at, ()) in state.scan(&GROUPS, group_key(until_ms, 0)..=group_key(until_ms, u64::MAX), MAX_GROUPS)? {
+        let found = state.get(&CATEGORIES, &Position((at.0 as u64).into()))?.zip(state.get(&TOTALS, &at)?);
+        groups.extend(found.map(|(category, Totals { buyers, units, sales })| Group {
+            category: category.name,
+            buyers,
+            units,
+            sales,
+        }));
+    }
+    groups.sort_by_key(|group| std::cmp::Reverse(group.sales));
+    Ok(Some(groups))
+}

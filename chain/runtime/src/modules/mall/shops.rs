@@ -1,0 +1,85 @@
+//! Opens and closes shops, and keeps their stakes.
+
+use super::error::Error;
+use super::order::OPEN;
+use super::rules::STAKE;
+use super::state::{Ratings, SHOPS, Shop, Terms};
+use crate::members::{self, MEMBERS, Member};
+use crate::modules::prelude::*;
+use crate::point::point;
+use crate::points::program;
+use crate::settlement::{DEPOSITS, check_standing, obstacle};
+use crate::wmall::{STAKES, pay_income};
+
+pub(super) fn load(context: &Context<'_, '_>, merchant: &AccountId) -> Outcome<Shop> {
+    context.get(&SHOPS, merchant).ok_or(Error::NoShop.into())
+}
+
+/// Returns a merchant's shop, if it may take new orders.
+pub(super) fn trading(context: &Context<'_, '_>, merchant: &Member) -> Outcome<Shop> {
+    let shop = load(context, &merchant.account)?;
+    check_standing(context, merchant)?;
+    if shop.is_open && shop.stake >= context.parameter(&STAKE) {
+        Ok(shop)
+    } else {
+        Err(Error::ShopClosed.into())
+    }
+}
+
+/// Like [`trading`], for queries.
+pub(super) fn is_trading(state: Reader<'_>, merchant: &AccountId, at_ms: u64) -> Result<bool, StateError> {
+    let Some((shop, member)) = state.get(&SHOPS, merchant)?.zip(state.get(&MEMBERS, merchant)?) else {
+        return Ok(false);
+    };
+    let deposit = state.get(&DEPOSITS, &Position(member.id.into()))?;
+    Ok(shop.is_open
+        && shop.stake >= state.module_parameter(&STAKE)?.0
+        && obstacle(&member, deposit.as_ref(), at_ms).is_none())
+}
+
+pub(super) fn open(context: &mut Context<'_, '_>, terms: Terms) -> Outcome {
+    let merchant = context.sender;
+    check_standing(context, &members::member(context, &merchant)?)?;
+    require(context, terms.referral_bps <= 5000, "a referral commission is at most 50%")?;
+    let bucket = &terms.address_bucket;
+    let is_name = bucket.len() <= 64 && bucket.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'/');
+    require(context, is_name, "the bucket for addresses is not a bucket's name")?;
+    if terms.earn > 0 {
+        program(context, &merchant)?;
+    }
+    let (staked, ratings) =
+        load(context, &merchant).map_or((0, Ratings::default()), |shop| (shop.stake, shop.ratings));
+    let stake = staked.max(context.parameter(&STAKE));
+    let pot = context.pot(STAKES);
+    pay(context, &merchant, &pot, point(context)?, stake.saturating_sub(staked))?;
+    context.put(&SHOPS, &merchant, &Shop { merchant, is_open: true, stake, terms, ratings });
+    Ok(())
+}
+
+pub(super) fn close(context: &mut Context<'_, '_>) -> Outcome {
+    let shop = Shop { is_open: false, ..load(context, &context.sender)? };
+    context.put(&SHOPS, &shop.merchant, &shop);
+    Ok(())
+}
+
+pub(super) fn unstake(context: &mut Context<'_, '_>) -> Outcome {
+    let shop = load(context, &context.sender)?;
+    let member = members::member(context, &context.sender)?;
+    member.check_not_suspended()?;
+    if !context.scan(&OPEN, positions(member.id, 0), 1).is_empty() {
+        return Err(Error::OpenOrders.into());
+    }
+    let pot = context.pot(STAKES);
+    pay(context, &pot, &shop.merchant, point(context)?, shop.stake)?;
+    context.put(&SHOPS, &member.account, &Shop { is_open: false, stake: 0, ..shop });
+    Ok(())
+}
+
+/// Pays part of a shop's stake as income.
+pub(super) fn penalise(context: &mut Context<'_, '_>, merchant: &AccountId, units: u64) -> Outcome {
+    let shop = load(context, merchant)?;
+    let pot = context.pot(STAKES);
+    require(context, units <= shop.stake, "the penalty exceeds the shop's stake")?;
+    context.put(&SHOPS, merchant, &Shop { stake: shop.stake.saturating_sub(units), ..shop });
+    pay_income(context, &pot, None, units)
+}

@@ -1,0 +1,242 @@
+//! The order's state machine: who may take which step in which state, and what happens at each deadline.
+
+use super::action::{Step, Units};
+use super::error::Error;
+use super::escrow::{Escrow, shift};
+use super::order::OrderState::{self, Accepted, Closed, Disputed, Placed, Received, Returning, Shipped};
+use super::rules::{ARBITRATION, DELIVERY, REFUND, SHIP};
+use super::state::{SHOPS, Shop};
+use super::{catalogue, index, place, shops};
+use crate::members::{self, Right, Role};
+use crate::modules::prelude::*;
+use crate::payments::MAX_MEMO;
+use crate::point::in_point;
+
+/// Maximum number of returns per order. It bounds the order's history.
+const MAX_RETURNS: usize = 8;
+
+/// Who acts on an order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Party {
+    /// The account that placed the order.
+    Buyer,
+    /// The merchant, or its staff: `finance` for a return, and otherwise `till`.
+    Merchant,
+    /// An active arbiter that is not the buyer, the merchant or the referrer.
+    Arbiter,
+}
+
+impl Step {
+    /// Returns the party that may take this step in a state, or `None` if the state does not allow it.
+    pub fn party(&self, state: OrderState) -> Option<Party> {
+        match (self, state) {
+            (Self::Accept, Placed)
+            | (Self::Reject { .. }, Placed | Accepted)
+            | (Self::Ship { .. }, Accepted)
+            | (Self::Refund { .. } | Self::Dispute { .. }, Returning) => Some(Party::Merchant),
+            (Self::Cancel, Placed)
+            | (Self::Receive, Shipped)
+            | (Self::Return { .. }, Received)
+            | (Self::Dispute { .. }, Shipped | Received)
+            | (Self::Close, Shipped | Received | Returning | Disputed)
+            | (Self::Rate { .. }, Closed) => Some(Party::Buyer),
+            (Self::Rule { .. }, Disputed) => Some(Party::Arbiter),
+            _ => None,
+        }
+    }
+
+    /// Returns the reason or the tracking number, which is empty if the step has none.
+    pub fn note(&self) -> &str {
+        match self {
+            Self::Reject { reason }
+            | Self::Return { reason, .. }
+            | Self::Dispute { reason }
+            | Self::Rule { reason, .. } => reason,
+            Self::Ship { tracking } => tracking,
+            _ => "",
+        }
+    }
+}
+
+fn next_steps(state: OrderState) -> &'static str {
+    match state {
+        Placed => "it can only be accepted, rejected or cancelled",
+        Accepted => "it can only be shipped or rejected",
+        Shipped => "it can only be received, disputed or closed",
+        Received => "it can only be returned, disputed or closed",
+        Returning => "it can only be refunded, disputed or closed",
+        Disputed => "it can only be ruled on or closed",
+        Closed => "it can only be rated",
+        _ => "it allows no further step",
+    }
+}
+
+impl Escrow<'_, '_, '_> {
+    fn authorize(&mut self, step: &Step) -> Outcome {
+        let context = &mut *self.context;
+        let order = &self.order;
+        let sender = context.sender;
+        let state = format!("{:?}", order.state).to_ascii_lowercase();
+        let is_staff = |right| members::authorize(context, &order.merchant, right).is_ok();
+        // A staff post does not disqualify an arbiter, because a merchant can give one to any account.
+        let is_arbiter = order.entered_ms(Disputed).is_some()
+            && ![Some(order.buyer), Some(order.merchant), order.referrer].contains(&Some(sender))
+            && members::active(context, &sender, Role::Arbiter).is_ok();
+        // A simulation must not reveal the order's state to anyone else.
+        if !(sender == order.buyer || is_arbiter || is_staff(Right::Till) || is_staff(Right::Finance)) {
+            return Err(Error::NotParty.into());
+        }
+        let Some(party) = step.party(order.state) else {
+            return Err(context.reject(
+                Error::WrongState.into(),
+                format!("order {} is {state}, so {}", order.id, next_steps(order.state)),
+            ));
+        };
+        // A member of staff that buys from the shop must not decide on its own order.
+        let acts_for_shop = |right| sender != order.buyer && is_staff(right);
+        let (may, who) = match party {
+            Party::Buyer => (sender == order.buyer, "its buyer"),
+            Party::Merchant if order.state == Returning => {
+                (acts_for_shop(Right::Finance), "its merchant or the merchant's finance staff")
+            }
+            Party::Merchant => (acts_for_shop(Right::Till), "its merchant or the merchant's till staff"),
+            Party::Arbiter => (is_arbiter, "an arbiter that is not a party"),
+        };
+        if !may {
+            return Err(context.reject(
+                Error::NotParty.into(),
+                format!("order {} is {state}, so only {who} may do this", order.id),
+            ));
+        }
+        // The default outcome can wait behind other scheduled actions, but the deadline still holds.
+        if order.deadline_ms.is_some_and(|at_ms| at_ms <= context.time.0) {
+            Err(Error::WrongState.into())
+        } else {
+            Ok(())
+        }
+    }
+
+    fn announce_return(&mut self, units: Vec<Units>) -> Outcome {
+        let Self { context, order, lines, .. } = self;
+        let returns = order.history.iter().filter(|change| change.state == Returning).count();
+        require(context, returns < MAX_RETURNS, "an order has at most 8 returns")?;
+        let mut requested = if units.is_empty() { None } else { Some(place::merged(context, units)?) };
+        for line in lines.iter_mut() {
+            let is_in_time = order.return_by_ms(line).is_some_and(|by_ms| context.time.0 < by_ms);
+            let allowed = if is_in_time { line.kept() } else { 0 };
+            line.returning = requested.as_mut().map_or(allowed, |all| all.remove(&line.sku).unwrap_or(0));
+            if line.returning > allowed {
+                let reason = match is_in_time {
+                    true => format!("the order has only {allowed} of {:?} left to return", line.sku),
+                    false => format!("the return period of {:?} has ended", line.sku),
+                };
+                return Err(context.reject(Error::NotReturnable.into(), reason));
+            }
+        }
+        match requested.and_then(|mut rest| rest.pop_first()) {
+            Some((sku, _)) => {
+                Err(context.reject(Error::NotReturnable.into(), format!("the order has no {sku:?}")))
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Refunds the pending return. The rest of the order waits for its return period to end.
+    fn complete_return(&mut self) -> Outcome {
+        self.refund_return()?;
+        if self.order.kept() == 0 {
+            return self.close(String::new());
+        }
+        self.receive();
+        Ok(())
+    }
+
+    fn rule(&mut self, refund: u64, penalty: u64) -> Outcome {
+        let kept = self.order.kept();
+        let rule = format!("a refund and a penalty are each at most the {} in escrow", in_point(&kept));
+        require(self.context, refund.max(penalty) <= kept, &rule)?;
+        shops::penalise(self.context, &self.order.merchant, penalty)?;
+        self.refund(refund)
+    }
+
+    fn rate(&mut self, sku: &str, stars: u8) -> Outcome {
+        let Self { context, order, lines, .. } = self;
+        require(context, (1..=5).contains(&stars), "a rating has 1 to 5 stars")?;
+        let Some(id) = lines.iter().find(|line| line.sku == sku).map(|line| line.product) else {
+            return Err(context.reject(Code::OutOfBounds, format!("the order has no {sku:?}")).into());
+        };
+        for line in lines.iter_mut().filter(|line| line.product == id) {
+            if line.stars.replace(stars).is_some() {
+                return Err(Error::AlreadyRated.into());
+            }
+        }
+        let mut product = catalogue::product(context, id)?;
+        let shop = shops::load(context, &order.merchant)?;
+        product.ratings = product.ratings.with(stars);
+        index::save(context, &product);
+        context.put(&SHOPS, &order.merchant, &Shop { ratings: shop.ratings.with(stars), ..shop });
+        Ok(())
+    }
+}
+
+pub(super) fn take(context: &mut Context<'_, '_>, order: u64, step: Step) -> Outcome {
+    let mut escrow = Escrow::load(context, order)?;
+    let note = step.note().to_string();
+    escrow.authorize(&step)?;
+    let is_optional = !matches!(step, Step::Dispute { .. } | Step::Rule { .. });
+    let rule = "a reason or a tracking number has 1 to 256 bytes, on one line";
+    require(escrow.context, is_optional && note.is_empty() || is_text(&note, MAX_MEMO), rule)?;
+    match step {
+        Step::Accept => escrow.wait(Accepted, &SHIP, note),
+        Step::Reject { .. } => escrow.abandon(OrderState::Rejected, note)?,
+        Step::Cancel => escrow.abandon(OrderState::Cancelled, note)?,
+        Step::Ship { .. } => {
+            escrow.move_stock(
+                |line| line.quantity,
+                |stock, units| shift(&mut stock.reserved, &mut stock.sold, units),
+            );
+            escrow.wait(Shipped, &DELIVERY, note);
+        }
+        Step::Receive => escrow.receive(),
+        Step::Return { lines, .. } => {
+            escrow.announce_return(lines)?;
+            escrow.wait(Returning, &REFUND, note);
+        }
+        Step::Refund { restock } => {
+            let value =
+                escrow.lines.iter().map(|line| line.value(line.returning)).fold(0, u64::saturating_add);
+            members::spend(escrow.context, &escrow.order.merchant, value)?;
+            if restock {
+                escrow.move_stock(
+                    |line| line.returning,
+                    |stock, units| shift(&mut stock.sold, &mut stock.available, units),
+                );
+            }
+            escrow.complete_return()?;
+        }
+        Step::Dispute { .. } => escrow.wait(Disputed, &ARBITRATION, note),
+        Step::Rule { refund, penalty, .. } => {
+            escrow.rule(refund, penalty).and_then(|()| escrow.close(note))?
+        }
+        Step::Close => escrow.close(note)?,
+        Step::Rate { sku, stars } => escrow.rate(&sku, stars)?,
+    }
+    escrow.save();
+    Ok(())
+}
+
+/// Applies the default outcome of an order's state.
+pub(super) fn expire(context: &mut Context<'_, '_>, order: u64) -> Outcome {
+    let mut escrow = Escrow::load(context, order)?;
+    match escrow.order.state {
+        Placed | Accepted => escrow.abandon(OrderState::Expired, String::new())?,
+        Shipped => escrow.receive(),
+        Returning => escrow.complete_return()?,
+        // Without a ruling, the party that raised the dispute loses it.
+        Disputed if escrow.lines.iter().any(|line| line.returning > 0) => escrow.complete_return()?,
+        Received | Disputed => escrow.close(String::new())?,
+        _ => return Err(Error::WrongState.into()),
+    }
+    escrow.save();
+    Ok(())
+}

@@ -1,0 +1,199 @@
+//! The public queries: products with their variants, search, banners and categories.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+
+use super::action::Target;
+use super::index::{BY_SIZE, CATEGORIES, Category, Matches, Postings, shop_term};
+use super::rules::PAGE_SIZE;
+use super::state::{ITEMS, Item, PRODUCTS, Product, Ratings, Stock};
+use super::words::{category_term, word_term, words};
+use super::{ads, shops};
+use crate::modules::prelude::*;
+
+/// Maximum length of a search in characters, and the number of its words that count.
+const MAX_TEXT: usize = 256;
+const MAX_WORDS: usize = 8;
+/// Maximum number of reads of the index and of skipped products per response.
+const MAX_READS: usize = 1024;
+/// Maximum number of categories in a response.
+const CATEGORIES_SHOWN: usize = 100;
+
+/// A variant that is for sale.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct OfferedVariant {
+    /// The merchant's id for the variant.
+    pub sku: String,
+    /// The id of its product.
+    pub product: u32,
+    /// What sets it apart. It may be empty.
+    pub name: String,
+    /// The price of one unit, in units of POINT.
+    #[serde(with = "Decimal")]
+    pub price: u64,
+    /// The most units that one buyer can order and keep.
+    pub limit: Option<u32>,
+    /// The product's return period.
+    pub return_days: u16,
+    /// The units that can be ordered.
+    pub available: u64,
+    /// All counts of the stock. Only the merchant's own catalogue has them.
+    pub stock: Option<Stock>,
+}
+
+/// A product with its variants.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "MallOffer")]
+pub struct Offer {
+    /// The product.
+    pub product: Product,
+    /// Its listed variants.
+    pub variants: Vec<OfferedVariant>,
+    /// Whether it has a variant, and its shop takes orders.
+    pub is_for_sale: bool,
+    /// In search results and banners, the units of WMALL that were bid for its place. Null for an unpaid place.
+    #[serde(with = "MaybeDecimal")]
+    pub bid: Option<u64>,
+}
+
+/// The published ranking function. Search shows the highest score first, and of equal scores the older product.
+pub fn score(ratings: Ratings, bid: u64) -> u128 {
+    u128::from(ratings.score()).saturating_mul(u128::from(bid).saturating_add(1))
+}
+
+/// A search. A product must match all of its parts.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+#[schemars(rename = "MallSearch")]
+pub struct Search {
+    /// Words of the name, the code, the category or the attributes' values.
+    pub text: String,
+    /// The category.
+    pub category: Option<String>,
+    /// The shop.
+    pub merchant: Option<AccountId>,
+    /// The `next` of the previous response.
+    pub from: Option<u64>,
+    /// The current time, at which the shops must be able to take orders.
+    pub at_ms: u64,
+}
+
+/// One page of search results.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "MallResults")]
+pub struct Results {
+    /// The products. Paid places come first, and only on the first page.
+    pub offers: Vec<Offer>,
+    /// Where the search continues, or null at its end. A page can be short although more follows.
+    pub next: Option<u64>,
+}
+
+pub(super) fn variant(
+    state: Reader<'_>,
+    key: (AccountId, String),
+    with_stock: bool,
+) -> Result<Option<OfferedVariant>, StateError> {
+    let item = state.get(&ITEMS, &key)?.filter(|item| item.is_listed);
+    Ok(item.map(|Item { product, name, price, limit, return_days, stock, .. }| OfferedVariant {
+        sku: key.1,
+        product,
+        name,
+        price,
+        limit,
+        return_days,
+        available: stock.available,
+        stock: with_stock.then_some(stock),
+    }))
+}
+
+/// Reads products, and checks each shop only once.
+pub(super) struct Shelf<'a> {
+    state: Reader<'a>,
+    at_ms: u64,
+    is_trading: BTreeMap<AccountId, bool>,
+}
+
+impl<'a> Shelf<'a> {
+    pub(super) fn new(state: Reader<'a>, at_ms: u64) -> Self {
+        Self { state, at_ms, is_trading: BTreeMap::new() }
+    }
+
+    pub(super) fn offer(&mut self, id: u32, with_stock: bool) -> Result<Option<Offer>, StateError> {
+        let Some(product) = self.state.get(&PRODUCTS, &Position(id.into()))? else { return Ok(None) };
+        let keys = product.skus.iter().map(|sku| (product.merchant, sku.clone()));
+        let variants = keys.filter_map(|key| variant(self.state, key, with_stock).transpose());
+        let variants = variants.collect::<Result<Vec<_>, _>>()?;
+        let is_trading = match self.is_trading.entry(product.merchant) {
+            Entry::Occupied(known) => *known.get(),
+            Entry::Vacant(new) => *new.insert(shops::is_trading(self.state, &product.merchant, self.at_ms)?),
+        };
+        Ok(Some(Offer { is_for_sale: is_trading && !variants.is_empty(), product, variants, bid: None }))
+    }
+}
+
+/// Returns the products for sale that advertise on these targets, each with its highest bid, highest bid first.
+pub(super) fn advertised(
+    state: Reader<'_>,
+    targets: &[Target],
+    at_ms: u64,
+) -> Result<Vec<Offer>, StateError> {
+    let mut bids =
+        targets.iter().map(|target| ads::winners(state, target)).collect::<Result<Vec<_>, _>>()?.concat();
+    bids.sort_by_key(|bid| Reverse(bid.units));
+    let mut offers = Vec::<Offer>::new();
+    let mut shelf = Shelf::new(state, at_ms);
+    for bid in bids {
+        let is_new = offers.iter().all(|known| known.product.id != bid.product);
+        let found = shelf.offer(bid.product, false)?.filter(|offer| is_new && offer.is_for_sale);
+        offers.extend(found.map(|offer| Offer { bid: Some(bid.units), ..offer }));
+    }
+    Ok(offers)
+}
+
+pub(super) fn search(state: Reader<'_>, search: &Search) -> Result<Results, StateError> {
+    let text = |text: &str| String::from_iter(text.chars().take(MAX_TEXT));
+    let words = Vec::from_iter(words(&text(&search.text)).into_iter().take(MAX_WORDS));
+    let category = search.category.as_ref().map(|category| category_term(&text(category)));
+    let mut terms = Vec::from_iter(words.iter().map(|word| word_term(word)).chain(category));
+    if terms.is_empty() || search.merchant.is_some() {
+        terms.push(shop_term(search.merchant.as_ref()));
+    }
+    let mut offers =
+        advertised(state, &Vec::from_iter(words.into_iter().map(Target::Keyword)), search.at_ms)?;
+    offers.retain(|Offer { product, .. }| {
+        search.merchant.is_none_or(|merchant| merchant == product.merchant)
+            && category.is_none_or(|category| category == category_term(&product.details.category))
+    });
+    offers.sort_by_key(|offer| {
+        (Reverse(score(offer.product.ratings, offer.bid.unwrap_or(0))), offer.product.id)
+    });
+    offers.truncate(PAGE_SIZE / 2);
+    let paid = Vec::from_iter(offers.iter().map(|offer| offer.product.id));
+    offers.retain(|_| search.from.is_none());
+    let lists = terms.into_iter().map(Postings::of).collect();
+    let mut matches = Matches { state, lists, from: search.from.or(Some(0)), reads: MAX_READS };
+    let mut shelf = Shelf::new(state, search.at_ms);
+    while let Some(id) = matches.next_product()? {
+        let Some(found) = shelf.offer(id, false)?.filter(|offer| offer.is_for_sale && !paid.contains(&id))
+        else {
+            matches.reads = matches.reads.saturating_sub(1);
+            continue;
+        };
+        if offers.len() == PAGE_SIZE {
+            return Ok(Results { offers, next: matches.from.map(|after| after.saturating_sub(1)) });
+        }
+        offers.push(found);
+    }
+    Ok(Results { offers, next: matches.from })
+}
+
+/// Returns the largest categories, by name.
+pub(super) fn categories(state: Reader<'_>) -> Result<Vec<Category>, StateError> {
+    let mut all = Vec::new();
+    for term in page(state, &BY_SIZE, 0..=u128::MAX, CATEGORIES_SHOWN)? {
+        all.extend(state.get(&CATEGORIES, &Position(term.into()))?);
+    }
+    all.sort_by_key(|category| category.name.to_lowercase());
+    Ok(all)
+}

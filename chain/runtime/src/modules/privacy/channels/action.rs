@@ -1,0 +1,130 @@
+//! Actions of the channels module, and their descriptions.
+
+use wmall_ledger::json::HexadecimalList;
+
+use super::state::Transfer;
+use crate::modules::prelude::*;
+
+/// The module's name, which is the topic of its events.
+pub(super) const NAME: &str = "channels";
+
+/// What a chain exchanges with a peer.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[expect(missing_docs, reason = "the variants' descriptions cover their fields")]
+pub enum Side {
+    /// This chain locks its own `asset`.
+    Lock { asset: AssetId },
+    /// This chain issues vouchers, as a new asset.
+    Vouchers { symbol: String, decimals: u8 },
+}
+
+/// An action of the channels module. A `proof` is the encoding of a certified checkpoint of the peer, followed by a
+/// proof of one key of its state.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(rename = "ChannelsAction")]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "the variants' descriptions cover their fields")]
+pub enum Act {
+    /// As the council, trusts the `validators` of an `epoch` of the chain `peer`.
+    Connect {
+        #[serde(with = "Hexadecimal")]
+        peer: [u8; 32],
+        epoch: u64,
+        #[serde(with = "HexadecimalList")]
+        validators: Vec<PublicKey>,
+        side: Side,
+    },
+    /// Moves on to the peer's next validators, with the certified `checkpoint` that ends its epoch.
+    Follow {
+        #[serde(with = "Hexadecimal")]
+        peer: [u8; 32],
+        #[serde(with = "Base64")]
+        checkpoint: Vec<u8>,
+    },
+    /// Locks or burns `units` of the sender, which `to` can be paid on the peer for `timeout_ms` milliseconds.
+    Send {
+        #[serde(with = "Hexadecimal")]
+        peer: [u8; 32],
+        to: AccountId,
+        #[serde(with = "Decimal")]
+        units: u64,
+        timeout_ms: u64,
+        reference: String,
+    },
+    /// Pays out the peer's transfer `id`, with a proof of its entry in the peer's outbox.
+    Claim {
+        #[serde(with = "Hexadecimal")]
+        peer: [u8; 32],
+        #[serde(with = "Decimal")]
+        id: u64,
+        #[serde(with = "Base64")]
+        proof: Vec<u8>,
+    },
+    /// Closes this chain's transfer `id`, with a proof of whether the peer has claimed it. An unclaimed one is refunded.
+    Settle {
+        #[serde(with = "Decimal")]
+        id: u64,
+        #[serde(with = "Base64")]
+        proof: Vec<u8>,
+    },
+}
+
+impl Act {
+    /// Encodes the action as a transaction body.
+    pub fn body(&self) -> Body {
+        body(CHANNELS_MODULE, self)
+    }
+}
+
+#[derive(Encode, Decode, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(rename = "ChannelsEvent")]
+pub(crate) enum Event {
+    Sent(Transfer),
+    Claimed(Transfer),
+    Delivered(Transfer),
+    Refunded(Transfer),
+}
+
+impl Action for Act {
+    fn describe(&self, _: Option<&Receipt>) -> Description {
+        match self {
+            Self::Connect { peer, epoch, validators, side } => match side {
+                Side::Lock { asset } => {
+                    say!("[Open|Opened] a bridge that locks {asset} for chain {peer}", asset, peer)
+                }
+                Side::Vouchers { symbol, decimals } => say!(
+                    "[Open|Opened] a bridge that issues the vouchers {symbol} for chain {peer}",
+                    symbol,
+                    peer
+                )
+                .note("decimals", decimals),
+            }
+            .note("epoch", epoch)
+            .note("validators", Part::keys(validators)),
+            Self::Follow { peer, .. } => say!("[Follow|Followed] the next validators of chain {peer}", peer),
+            Self::Send { peer, to, units, reference, .. } => {
+                say!("[Send|Sent] {units} units to {to} on chain {peer}", units, to, peer)
+                    .reference(reference)
+            }
+            Self::Claim { peer, id, .. } => say!("[Claim|Claimed] transfer {id} of chain {peer}", id, peer),
+            Self::Settle { id, .. } => say!("[Settle|Settled] transfer {id}", id),
+        }
+    }
+
+    /// Each transfer is claimed once, and settled once.
+    fn is_follow_up(&self) -> bool {
+        matches!(self, Self::Claim { .. } | Self::Settle { .. })
+    }
+
+    fn electorate(&self) -> Option<Electorate> {
+        matches!(self, Self::Connect { .. }).then_some(Electorate::Seats)
+    }
+
+    /// The action does not name its asset, so this counts it for any.
+    fn outgoing(&self, _: AssetId) -> u64 {
+        if let Self::Send { units, .. } = self { *units } else { 0 }
+    }
+}

@@ -1,0 +1,168 @@
+//! Executes the actions of the channels module.
+
+use wmall_ledger::{AssetTerms, CertifiedCheckpoint, KeyProof, LightClient, council};
+use wmall_rbft::{ChainId, Digest, Epoch, ValidatorSet, Zip215};
+
+use super::action::{Event, NAME, Side};
+use super::error::Error;
+use super::state::{CLAIMED, LOCKED, NEXT_ID, OUTBOX, PEER_IDS, PEERS, Peer, Transfer};
+use crate::assets::MAX_DECIMALS;
+use crate::modules::prelude::*;
+
+const MAX_PEERS: usize = 256;
+const MAX_TIMEOUT_MS: u64 = 30 * DAY_MS;
+/// Work of verifying one validator's signature.
+const SIGNATURE_WORK: u64 = 4096;
+
+pub(super) fn peer(context: &Context<'_, '_>, chain: &[u8; 32]) -> Outcome<Peer> {
+    context.get(&PEERS, chain).ok_or(Error::UnknownPeer.into())
+}
+
+pub(super) fn connect(context: &mut Context<'_, '_>, mut peer: Peer, side: Side) -> Outcome {
+    if context.sender != council() {
+        return Err(Code::NotCouncil.into());
+    }
+    let mut all = context.get(&PEER_IDS, &()).unwrap_or_default();
+    require(context, !all.contains(&peer.chain), "the chain is already connected")?;
+    let has_room = peer.chain != context.chain.0.0 && all.len() < MAX_PEERS;
+    require(context, has_room, "a chain connects to at most 256 others, and not to itself")?;
+    require(
+        context,
+        ValidatorSet::new(Epoch(peer.epoch), peer.validators.clone()).is_ok(),
+        "the validators are invalid",
+    )?;
+    match side {
+        Side::Lock { asset } => peer.asset = context.asset(asset).map(|_| asset).ok_or(Code::UnknownAsset)?,
+        Side::Vouchers { symbol, decimals } => {
+            require(context, decimals <= MAX_DECIMALS, "an asset has at most 18 decimals")?;
+            let issuer = context.pot(LOCKED);
+            peer.asset =
+                context.create_asset(format!("{symbol} voucher"), decimals, issuer).ok_or(Code::Overflow)?;
+            peer.is_voucher = true;
+            context.set_terms(peer.asset, &AssetTerms { symbol, cap: None, freezable: false })?;
+        }
+    }
+    // A proof of absence shows a neighbouring entry. With these two, that is never an entry of another table.
+    (0..2).for_each(|id| context.put(&CLAIMED, &(context.chain.0.0, id), &()));
+    all.push(peer.chain);
+    context.put(&PEER_IDS, &(), &all);
+    context.put(&PEERS, &peer.chain, &peer);
+    Ok(())
+}
+
+/// Checks that the peer's current validators have certified a checkpoint.
+fn check(context: &mut Context<'_, '_>, peer: &Peer, certified: &CertifiedCheckpoint) -> Outcome {
+    let checkpoint = &certified.checkpoint;
+    if (checkpoint.epoch.0, &checkpoint.validators) != (peer.epoch, &peer.validators) {
+        let reason = format!("the checkpoint is not from the validators of the peer's epoch {}", peer.epoch);
+        return Err(context.reject(Error::NotCertified.into(), reason));
+    }
+    context.charge(SIGNATURE_WORK.saturating_mul(peer.validators.len() as u64));
+    let client =
+        LightClient::trusting(ChainId(Digest(peer.chain)), checkpoint).map_err(|_| Error::NotCertified)?;
+    client.check(certified, &Zip215).map_err(|why| context.reject(Error::NotCertified.into(), why))
+}
+
+/// Returns the proven value at a key of the peer's state, and the time of that state.
+fn proven(
+    context: &mut Context<'_, '_>,
+    peer: &Peer,
+    key: &Key,
+    proof: &[u8],
+) -> Outcome<(Option<Vec<u8>>, u64)> {
+    let (certified, proof): (CertifiedCheckpoint, KeyProof) = decoded(proof)?;
+    check(context, peer, &certified)?;
+    let value = proof
+        .verify(&certified.checkpoint.state, key)
+        .map_err(|why| context.reject(Error::NotCertified, why))?;
+    Ok((value.map(Vec::from), certified.checkpoint.time.0))
+}
+
+pub(super) fn follow(context: &mut Context<'_, '_>, peer: Peer, end: CertifiedCheckpoint) -> Outcome {
+    check(context, &peer, &end)?;
+    let is_end = end.is_last_of_its_epoch();
+    let (_, validators) = end.checkpoint.next.filter(|_| is_end).ok_or(Error::NotCertified)?;
+    let epoch = add(peer.epoch, 1)?;
+    ValidatorSet::new(Epoch(epoch), validators.clone()).map_err(|_| Error::NotCertified)?;
+    context.put(&PEERS, &peer.chain, &Peer { epoch, validators, ..peer });
+    Ok(())
+}
+
+pub(super) fn send(
+    context: &mut Context<'_, '_>,
+    mut peer: Peer,
+    to: AccountId,
+    units: u64,
+    timeout_ms: u64,
+) -> Outcome {
+    require(context, units > 0, AMOUNT_RULE)?;
+    require(
+        context,
+        (1..=MAX_TIMEOUT_MS).contains(&timeout_ms),
+        "the timeout must be between 1 ms and 30 days",
+    )?;
+    context.check_account(&to)?;
+    let from = context.sender;
+    let locked = context.pot(LOCKED);
+    if peer.is_voucher {
+        context.burn(&from, peer.asset, units)?;
+    } else {
+        context.transfer((&from, &locked), peer.asset, units)?;
+        peer.locked = add(peer.locked, units)?;
+        context.put(&PEERS, &peer.chain, &peer);
+    }
+    let id = context.get(&NEXT_ID, &()).unwrap_or(0);
+    let deadline_ms = context.time.plus(timeout_ms).0;
+    let transfer =
+        Transfer { id, peer: peer.chain, from, to, units, is_return: peer.is_voucher, deadline_ms };
+    context.put(&NEXT_ID, &(), &add(id, 1)?);
+    context.put(&OUTBOX, &Position(id.into()), &transfer);
+    emit(context, NAME, &Event::Sent(transfer));
+    Ok(())
+}
+
+/// Issues vouchers, or releases locked units.
+fn pay(context: &mut Context<'_, '_>, mut peer: Peer, to: &AccountId, units: u64) -> Outcome {
+    let locked = context.pot(LOCKED);
+    if peer.is_voucher {
+        return Ok(context.issue(to, peer.asset, units)?);
+    }
+    peer.locked = peer.locked.checked_sub(units).ok_or(Error::NotCovered)?;
+    context.put(&PEERS, &peer.chain, &peer);
+    Ok(context.transfer((&locked, to), peer.asset, units)?)
+}
+
+pub(super) fn claim(context: &mut Context<'_, '_>, peer: Peer, id: u64, proof: &[u8]) -> Outcome {
+    if context.get(&CLAIMED, &(peer.chain, id)).is_some() {
+        return Err(Error::TransferDone.into());
+    }
+    let (entry, _) = proven(context, &peer, &OUTBOX.key(&Position(id.into())), proof)?;
+    let is_ours = |transfer: &Transfer| {
+        transfer.peer == context.chain.0.0 && transfer.is_return != peer.is_voucher && transfer.units > 0
+    };
+    let transfer = entry.and_then(|entry| decode(&entry).ok()).filter(is_ours).ok_or(Error::NotCertified)?;
+    if context.time.0 > transfer.deadline_ms {
+        return Err(Error::TransferExpired.into());
+    }
+    context.put(&CLAIMED, &(peer.chain, id), &());
+    emit(context, NAME, &Event::Claimed(transfer));
+    pay(context, peer, &transfer.to, transfer.units)
+}
+
+pub(super) fn settle(context: &mut Context<'_, '_>, id: u64, proof: &[u8]) -> Outcome {
+    let transfer = context.get(&OUTBOX, &Position(id.into())).ok_or(Error::TransferDone)?;
+    let peer = peer(context, &transfer.peer)?;
+    let key = CLAIMED.key(&(context.chain.0.0, id));
+    let event = match proven(context, &peer, &key, proof)? {
+        (Some(_), _) => Event::Delivered(transfer),
+        // Block times never go back, so no later block of the peer can claim it.
+        (None, time) if time > transfer.deadline_ms => {
+            pay(context, peer, &transfer.from, transfer.units)?;
+            Event::Refunded(transfer)
+        }
+        (None, _) => return Err(Error::TransferOpen.into()),
+    };
+    context.delete(&OUTBOX, &Position(id.into()));
+    emit(context, NAME, &event);
+    Ok(())
+}

@@ -1,0 +1,98 @@
+//! The channels module: marks a chain as a channel, and moves an asset between two chains.
+//!
+//! The asset's own chain locks what it sends, and the other chain issues vouchers, which it burns to send them back.
+//! Each chain tracks the other's validators, and acts only on entries of its state that they have certified. A transfer
+//! can be claimed until its deadline, and refunded only with a proof that it was still unclaimed after the deadline.
+
+mod action;
+mod error;
+mod execute;
+mod query;
+mod state;
+
+use wmall_ledger::{BadGenesis, Genesis, Launch};
+
+pub use self::action::{Act, Side};
+use self::action::{Event, NAME};
+use self::error::Error;
+use self::execute::{claim, connect, follow, peer, send, settle};
+use self::query::{Query, peers};
+use self::state::LOCKED;
+pub use self::state::{CLAIMED, OUTBOX, PEERS, Peer, Transfer};
+use crate::framework::module::Sections;
+use crate::modules::prelude::*;
+use crate::payments::once;
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[schemars(rename = "ChannelsSection")]
+pub(crate) struct Section {
+    /// Makes the chain a channel: its validators encrypt its archive, and admit no unlisted peers.
+    name: Option<String>,
+}
+
+/// Returns the genesis section that makes a chain a channel.
+pub fn sections(name: &str) -> Sections {
+    Sections::from([(Channels::NAME.into(), [("name".into(), name.into())].into_iter().collect())])
+}
+
+/// Returns the name of the channel that has these genesis sections, or `None` for any other chain.
+pub fn channel_name(sections: &Sections) -> Option<&str> {
+    sections.get(Channels::NAME)?.get("name")?.as_str()
+}
+
+pub(crate) struct Channels;
+
+impl Module for Channels {
+    const NUMBER: u16 = CHANNELS_MODULE;
+    const NAME: &'static str = NAME;
+    const SINCE: u16 = 3;
+    const HAS_DECISIONS: bool = true;
+    const ERRORS: &'static [ResultCode] = Error::ALL;
+    // Anyone may relay a transfer.
+    const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&PEERS, &OUTBOX, &CLAIMED];
+
+    type Act = Act;
+    type Due = NoDue;
+    type Event = Event;
+    type Query = Query;
+    type Section = Section;
+
+    fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
+        match act {
+            Act::Connect { peer: chain, epoch, validators, side } => connect(
+                context,
+                Peer { chain, epoch, validators, asset: AssetId(0), is_voucher: false, locked: 0 },
+                side,
+            ),
+            Act::Follow { peer: chain, checkpoint } => {
+                follow(context, peer(context, &chain)?, decoded(&checkpoint)?)
+            }
+            Act::Send { peer: chain, to, units, timeout_ms, ref reference } => {
+                once(context, reference, &act.body(), |context| {
+                    send(context, peer(context, &chain)?, to, units, timeout_ms)
+                })
+            }
+            Act::Claim { peer: chain, id, proof } => claim(context, peer(context, &chain)?, id, &proof),
+            Act::Settle { id, proof } => settle(context, id, &proof),
+        }
+    }
+
+    fn launch(section: Section, _: &Genesis, _: &mut Launch<'_>) -> Result<(), BadGenesis> {
+        match section.name {
+            Some(name) if !is_text(&name, 64) => Err(BadGenesis::Section("a name has 1 to 64 bytes".into())),
+            _ => Ok(()),
+        }
+    }
+
+    fn broken_invariant(state: Reader<'_>) -> Result<Option<String>, StateError> {
+        let peers = peers(state)?;
+        for Peer { asset, .. } in &peers {
+            let locked = sum(peers.iter().filter(|peer| peer.asset == *asset).map(|peer| peer.locked));
+            if balance(state, &pot(CHANNELS_MODULE, LOCKED), *asset)? < locked {
+                return Ok(Some(format!("the locked units of asset {asset} are not covered")));
+            }
+        }
+        Ok(None)
+    }
+}

@@ -1,0 +1,58 @@
+//! Tables, parameters and limits of the channels module.
+
+use crate::modules::prelude::*;
+
+/// The connected chains, by chain id.
+pub const PEERS: Table<[u8; 32], Peer> = Table::new(CHANNELS_MODULE, "peers");
+/// The transfers that this chain has sent and not settled, by id.
+pub const OUTBOX: Table<Position, Transfer> = Table::new(CHANNELS_MODULE, "outbox");
+/// The transfers that this chain has paid out, by their chain and id.
+pub const CLAIMED: Table<([u8; 32], u64), ()> = Table::new(CHANNELS_MODULE, "claimed");
+pub(super) const PEER_IDS: Table<(), Vec<[u8; 32]>> = Table::new(CHANNELS_MODULE, "peer-ids");
+pub(super) const NEXT_ID: Table<(), u64> = Table::new(CHANNELS_MODULE, "next-id");
+/// The account that holds locked units, and issues vouchers.
+pub(super) const LOCKED: &str = "locked";
+
+/// A connected chain.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "BridgePeer")]
+pub struct Peer {
+    /// Its chain id.
+    #[serde(with = "Hexadecimal")]
+    pub chain: [u8; 32],
+    /// The epoch whose certificates are accepted.
+    pub epoch: u64,
+    /// That epoch's validators.
+    #[serde(skip)]
+    pub validators: Vec<PublicKey>,
+    /// The asset on this chain.
+    pub asset: AssetId,
+    /// Whether that asset is a voucher for one of the peer.
+    pub is_voucher: bool,
+    /// Units that are locked for the peer. It can never release more.
+    #[serde(with = "Decimal")]
+    pub locked: u64,
+}
+
+/// A transfer to another chain.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "BridgeTransfer")]
+pub struct Transfer {
+    /// Its number on the chain that sent it.
+    #[serde(with = "Decimal")]
+    pub id: u64,
+    /// The chain that pays it out.
+    #[serde(with = "Hexadecimal")]
+    pub peer: [u8; 32],
+    /// The sender, who gets any refund.
+    pub from: AccountId,
+    /// The recipient.
+    pub to: AccountId,
+    /// The amount.
+    #[serde(with = "Decimal")]
+    pub units: u64,
+    /// Whether vouchers were burned for it.
+    pub is_return: bool,
+    /// The peer's last block time at which it can be claimed, in milliseconds since the Unix epoch.
+    pub deadline_ms: u64,
+}

@@ -1,0 +1,147 @@
+//! Actions of the credentials module, and their descriptions.
+
+use wmall_proofs::Binding;
+use wmall_proofs::credential::Showing;
+
+use super::purposes::Enrol;
+use super::state::{Allowance, Issuer, PurposeId, PurposeTerms, WeeklyCertificate, header, messages};
+use crate::framework::proof::Claim;
+use crate::modules::prelude::*;
+
+/// The module's name, which is the topic of its events.
+pub(super) const NAME: &str = "credentials";
+
+/// An action of the credentials module.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(rename = "CredentialsAction")]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "the variants' descriptions cover their fields")]
+pub enum Act {
+    /// Makes the sender an issuer.
+    Found(Issuer),
+    /// Commits the sender to a secret, for all its credentials from `issuer`.
+    Apply {
+        issuer: AccountId,
+        #[serde(with = "Base64")]
+        request: Vec<u8>,
+        #[serde(with = "Base64")]
+        backup: Vec<u8>,
+    },
+    /// As an issuer, certifies up to 64 holders.
+    Certify { certificates: Vec<WeeklyCertificate> },
+    /// Opens a purpose of the sender, who pays the budget of its allowance.
+    Open { name: String, terms: PurposeTerms },
+    /// Makes the sender the session of a pseudonym, until the week ends.
+    Enrol(Enrol),
+    /// As a session, pays the purpose's owner under the pseudonym.
+    Pay {
+        purpose: PurposeId,
+        asset: AssetId,
+        #[serde(with = "Decimal")]
+        units: u64,
+        reference: String,
+    },
+    /// As a session, casts the pseudonym's only vote, for the `option` with this index.
+    Vote { purpose: PurposeId, option: u8 },
+}
+
+impl Act {
+    /// Encodes the action as a transaction body.
+    pub fn body(&self) -> Body {
+        body(CREDENTIALS_MODULE, self)
+    }
+}
+
+#[derive(Encode, Decode, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(rename = "CredentialsEvent")]
+pub(crate) enum Event {
+    /// The payment came from this pseudonym.
+    Paid {
+        #[serde(with = "Base64")]
+        pseudonym: Vec<u8>,
+    },
+}
+
+impl Action for Act {
+    fn describe(&self, _: Option<&Receipt>) -> Description {
+        match self {
+            Self::Found(issuer) => say!("[Become|Became] an issuer of credentials")
+                .note("attributes", Part::list(&issuer.attributes)),
+            Self::Apply { issuer, .. } => say!("[Apply|Applied] for credentials from {issuer}", issuer),
+            Self::Certify { certificates } => {
+                say!("[Issue|Issued] credentials for {count} holders", count = certificates.len())
+            }
+            Self::Open { name, .. } => say!("[Open|Opened] the purpose {name}", name),
+            Self::Enrol(Enrol { purpose: PurposeId { owner, name }, .. }) => {
+                say!("[Start|Started] a session for {name} of {owner}", name, owner)
+            }
+            Self::Pay { purpose: PurposeId { owner, name }, asset, units, reference } => {
+                let amount = amount(asset, units);
+                say!("[Send|Sent] {amount} to {owner}, under a pseudonym of {name}", amount, owner, name)
+                    .reference(reference)
+            }
+            Self::Vote { purpose: PurposeId { owner, name }, .. } => {
+                say!("[Vote|Voted] in {name} of {owner}", name, owner)
+            }
+        }
+    }
+
+    fn proof(&mut self) -> Option<&mut Vec<u8>> {
+        if let Self::Enrol(enrol) = self { Some(&mut enrol.proof) } else { None }
+    }
+
+    fn claim(self, chain: &[u8; 32], binding: Binding) -> Option<Claim> {
+        let Self::Enrol(Enrol { purpose, issuer, issuer_key, week, disclosed, pseudonym, proof }) = self
+        else {
+            return None;
+        };
+        let header = header(chain, &issuer);
+        let messages = messages(week, disclosed.iter().map(Option::as_ref));
+        Some(Claim::Showing(Showing {
+            binding,
+            issuer_key,
+            header,
+            messages,
+            context: purpose.context(chain),
+            pseudonym,
+            proof,
+        }))
+    }
+
+    fn named(self) -> Vec<AccountId> {
+        match self {
+            Self::Apply { issuer, .. } => vec![issuer],
+            Self::Certify { certificates } => {
+                certificates.iter().map(|certificate| certificate.holder).collect()
+            }
+            Self::Pay { purpose, .. } => vec![purpose.owner],
+            _ => Vec::new(),
+        }
+    }
+
+    fn outgoing(&self, of: AssetId) -> u64 {
+        match *self {
+            Self::Open {
+                terms: PurposeTerms { allowance: Some(Allowance { asset, budget: units, .. }), .. },
+                ..
+            }
+            | Self::Pay { asset, units, .. }
+                if asset == of =>
+            {
+                units
+            }
+            _ => 0,
+        }
+    }
+
+    fn needs_permit(&self) -> bool {
+        matches!(self, Self::Found(_) | Self::Certify { .. } | Self::Enrol(_))
+    }
+
+    fn visibility(&self) -> Option<Visibility> {
+        let Self::Certify { certificates } = self else { return None };
+        Some(Visibility { audience: Audience::Auditors, is_batch: certificates.len() > 1 })
+    }
+}

@@ -1,0 +1,87 @@
+//! Issuers, applications and weekly certificates. Holders verify the signatures, so the chain only stores them.
+
+use wmall_proofs::credential::{REQUEST_BYTES, SIGNATURE_BYTES, is_issuer_key};
+
+use super::error::Error;
+use super::state::{HOLDERS, Holder, ISSUERS, Issuer, WeeklyCertificate, holder_position, week_of};
+use crate::modules::prelude::*;
+
+pub(super) const MAX_TEXT: usize = 64;
+const MAX_ATTRIBUTES: usize = 8;
+const MAX_CERTIFICATES: usize = 64;
+const MAX_BACKUP: usize = 256;
+/// Work of checking an issuer's key.
+const KEY_WORK: u64 = 64 << 10;
+
+/// Whether `texts` are distinct, and each has 1 to 64 bytes.
+pub(super) fn are_names(texts: &[String]) -> bool {
+    texts
+        .iter()
+        .all(|text| is_text(text, MAX_TEXT) && texts.iter().filter(|other| *other == text).count() == 1)
+}
+
+pub(super) fn found(context: &mut Context<'_, '_>, issuer: &Issuer) -> Outcome {
+    let sender = context.sender;
+    if let Some(known) = context.get(&ISSUERS, &sender) {
+        return if known == *issuer { Ok(()) } else { Err(Error::AlreadyExists.into()) };
+    }
+    let fits = (1..=MAX_ATTRIBUTES).contains(&issuer.attributes.len()) && are_names(&issuer.attributes);
+    require(context, fits, "an issuer has 1 to 8 distinct attributes, each of 1 to 64 bytes")?;
+    context.charge(KEY_WORK);
+    require(context, is_issuer_key(&issuer.key), "the issuer's key is invalid")?;
+    context.put(&ISSUERS, &sender, issuer);
+    Ok(())
+}
+
+pub(super) fn apply(
+    context: &mut Context<'_, '_>,
+    issuer: AccountId,
+    request: Vec<u8>,
+    backup: Vec<u8>,
+) -> Outcome {
+    context.get(&ISSUERS, &issuer).ok_or(Error::NotCredentialIssuer)?;
+    require(
+        context,
+        request.len() == REQUEST_BYTES && backup.len() <= MAX_BACKUP,
+        "the application is malformed",
+    )?;
+    let account = context.sender;
+    let at = holder_position(&issuer, &context.sender);
+    if context.get(&HOLDERS, &at).is_some() {
+        return Err(
+            context.reject(Error::AlreadyExists.into(), "this account has already applied to the issuer")
+        );
+    }
+    context.put(&HOLDERS, &at, &Holder { issuer, account, request, backup, certificates: Vec::new() });
+    Ok(())
+}
+
+pub(super) fn certify(context: &mut Context<'_, '_>, certificates: Vec<WeeklyCertificate>) -> Outcome {
+    let issuer = context.get(&ISSUERS, &context.sender).ok_or(Error::NotCredentialIssuer)?;
+    let now = week_of(context.time.0);
+    require(
+        context,
+        (1..=MAX_CERTIFICATES).contains(&certificates.len()),
+        "an action certifies 1 to 64 holders",
+    )?;
+    for new in certificates {
+        require(
+            context,
+            (now..=now.saturating_add(1)).contains(&new.week),
+            "a credential is for this week or the next",
+        )?;
+        let fits = new.values.len() == issuer.attributes.len()
+            && new.values.iter().all(|value| is_text(value, MAX_TEXT));
+        require(
+            context,
+            fits && new.signature.len() == SIGNATURE_BYTES,
+            "each attribute needs a value of 1 to 64 bytes",
+        )?;
+        let at = holder_position(&context.sender, &new.holder);
+        let mut holder = context.get(&HOLDERS, &at).ok_or(Error::NotApplied)?;
+        holder.certificates.retain(|old| old.week >= now && old.week != new.week);
+        holder.certificates.push(new);
+        context.put(&HOLDERS, &at, &holder);
+    }
+    Ok(())
+}

@@ -1,0 +1,68 @@
+//! The credentials module: issuers certify attributes weekly, and holders use them under pseudonyms.
+//!
+//! A holder applies and is certified under its known account. It then enrols a fresh account, its session, for a purpose.
+//! The proof discloses only the week and the attributes that the purpose requires, and nothing links the two accounts.
+
+mod action;
+mod error;
+mod issuing;
+mod purposes;
+mod query;
+mod state;
+
+pub use self::action::Act;
+use self::action::{Event, NAME};
+use self::error::Error;
+pub use self::purposes::Enrol;
+use self::query::Query;
+pub use self::state::{
+    Allowance, HOLDERS, Holder, ISSUERS, Issuer, PURPOSES, Purpose, PurposeId, PurposeTerms,
+    WeeklyCertificate, end_of_week, header, holder_position, messages, week_of,
+};
+use crate::modules::prelude::*;
+use crate::payments::once;
+
+pub(crate) struct Credentials;
+
+impl Module for Credentials {
+    const NUMBER: u16 = CREDENTIALS_MODULE;
+    const NAME: &'static str = NAME;
+    const SINCE: u16 = 3;
+    const HAS_PROOFS: bool = true;
+    const ERRORS: &'static [ResultCode] = Error::ALL;
+    const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&ISSUERS, &PURPOSES];
+
+    type Act = Act;
+    type Due = PurposeId;
+    type Event = Event;
+    type Query = Query;
+    type Section = NoSection;
+
+    fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
+        match act {
+            Act::Found(issuer) => issuing::found(context, &issuer),
+            Act::Apply { issuer, request, backup } => issuing::apply(context, issuer, request, backup),
+            Act::Certify { certificates } => issuing::certify(context, certificates),
+            Act::Open { name, terms } => purposes::open(context, name, terms),
+            Act::Enrol(enrol) => purposes::enrol(context, enrol),
+            Act::Pay { ref purpose, asset, units, ref reference } => {
+                once(context, reference, &act.body(), |context| {
+                    let pseudonym = purposes::pay(context, purpose, asset, units)?;
+                    emit(context, NAME, &Event::Paid { pseudonym });
+                    Ok(())
+                })
+            }
+            Act::Vote { purpose, option } => purposes::vote(context, &purpose, option),
+        }
+    }
+
+    fn run_due(due: Self::Due, context: &mut Context<'_, '_>) -> Outcome {
+        purposes::return_budget(context, &due)
+    }
+
+    fn readers(key: &Key, state: Reader<'_>) -> Result<Vec<Audience>, StateError> {
+        let Some(at) = HOLDERS.position_of(key) else { return Ok(Vec::new()) };
+        let parties = |holder: Holder| [holder.account, holder.issuer].map(Audience::Account).to_vec();
+        Ok(state.get(&HOLDERS, &at)?.map_or(vec![Audience::Everyone], parties))
+    }
+}

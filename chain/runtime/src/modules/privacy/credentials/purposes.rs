@@ -1,0 +1,167 @@
+//! Purposes, and what a pseudonym does in one: it enrols a session, pays and votes.
+
+use super::error::Error;
+use super::issuing::{MAX_TEXT, are_names};
+use super::state::{
+    Enrolment, ISSUERS, PSEUDONYMS, PURPOSES, Purpose, PurposeId, PurposeTerms, SESSIONS, week_of,
+};
+use crate::assets::MAX_AHEAD_MS;
+use crate::modules::prelude::*;
+
+const MAX_OPTIONS: usize = 16;
+const BUDGETS: &str = "budgets";
+
+/// Shows a credential for a purpose. It repeats the issuer and the attributes, so that the proof can be verified without
+/// the state.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
+pub struct Enrol {
+    /// The purpose.
+    pub purpose: PurposeId,
+    /// The purpose's issuer.
+    pub issuer: AccountId,
+    /// That issuer's key.
+    #[serde(with = "Base64")]
+    pub issuer_key: Vec<u8>,
+    /// The current week.
+    pub week: u64,
+    /// What the purpose requires.
+    pub disclosed: Vec<Option<String>>,
+    /// The holder's pseudonym for the purpose.
+    #[serde(with = "Base64")]
+    pub pseudonym: Vec<u8>,
+    /// A BBS proof.
+    #[serde(with = "Base64")]
+    pub proof: Vec<u8>,
+}
+
+pub(super) fn open(context: &mut Context<'_, '_>, name: String, terms: PurposeTerms) -> Outcome {
+    let id = PurposeId { owner: context.sender, name };
+    let issuer = context.get(&ISSUERS, &terms.issuer).ok_or(Error::NotCredentialIssuer)?;
+    if context.get(&PURPOSES, &id).is_some() {
+        return Err(context
+            .reject(Error::AlreadyExists.into(), "this account has already used the name for a purpose"));
+    }
+    let are_values = terms.requires.iter().flatten().chain([&id.name]).all(|text| is_text(text, MAX_TEXT));
+    require(
+        context,
+        are_values && terms.requires.len() == issuer.attributes.len(),
+        "names and values have 1 to 64 bytes",
+    )?;
+    let is_poll = (2..=MAX_OPTIONS).contains(&terms.options.len()) && are_names(&terms.options);
+    require(
+        context,
+        is_poll || terms.options.is_empty(),
+        "a poll has 2 to 16 distinct options, each of 1 to 64 bytes",
+    )?;
+    let lasts = terms.until_ms.saturating_sub(context.time.0);
+    require(context, (1..=MAX_AHEAD_MS).contains(&lasts), "a purpose closes within the next ten years")?;
+    if let Some(allowance) = terms.allowance {
+        require(
+            context,
+            (1..=allowance.budget).contains(&allowance.units),
+            "an allowance is between 1 unit and the budget",
+        )?;
+        let budgets = context.pot(BUDGETS);
+        context.transfer((&id.owner, &budgets), allowance.asset, allowance.budget)?;
+        context.schedule(Time(terms.until_ms), encode(&id));
+    }
+    context.put(&PURPOSES, &id, &Purpose { votes: vec![0; terms.options.len()], enrolled: 0, terms });
+    Ok(())
+}
+
+/// Returns what is left of a closed purpose's budget to its owner.
+pub(super) fn return_budget(context: &mut Context<'_, '_>, id: &PurposeId) -> Outcome {
+    let mut purpose = context.get(&PURPOSES, id).ok_or(Error::PurposeClosed)?;
+    let budgets = context.pot(BUDGETS);
+    if let Some(allowance) = purpose.terms.allowance.as_mut().filter(|allowance| allowance.budget > 0) {
+        context.transfer((&budgets, &id.owner), allowance.asset, std::mem::take(&mut allowance.budget))?;
+        context.put(&PURPOSES, id, &purpose);
+    }
+    Ok(())
+}
+
+fn open_purpose(context: &Context<'_, '_>, id: &PurposeId) -> Outcome<Purpose> {
+    context
+        .get(&PURPOSES, id)
+        .filter(|purpose| context.time.0 < purpose.terms.until_ms)
+        .ok_or(Error::PurposeClosed.into())
+}
+
+pub(super) fn enrol(context: &mut Context<'_, '_>, shown: Enrol) -> Outcome {
+    let Enrol { purpose: id, issuer, issuer_key, week, disclosed, pseudonym, .. } = shown;
+    let mut purpose = open_purpose(context, &id)?;
+    let session = context.sender;
+    let key = context.get(&ISSUERS, &purpose.terms.issuer).ok_or(Error::NotCredentialIssuer)?.key;
+    if (issuer, issuer_key, week, &disclosed)
+        != (purpose.terms.issuer, key, week_of(context.time.0), &purpose.terms.requires)
+    {
+        return Err(Error::WrongCredential.into());
+    }
+    let at = (id.clone(), pseudonym.clone());
+    let earlier = context.get(&PSEUDONYMS, &at);
+    match &earlier {
+        // The session of an earlier enrolment may have gone on to another pseudonym.
+        Some(earlier)
+            if context.get(&SESSIONS, &(id.clone(), earlier.session)).as_ref() == Some(&pseudonym) =>
+        {
+            context.delete(&SESSIONS, &(id.clone(), earlier.session));
+        }
+        Some(_) => {}
+        None => {
+            purpose.enrolled = add(purpose.enrolled, 1)?;
+            if let Some(allowance) = &mut purpose.terms.allowance
+                && let Some(left) = allowance.budget.checked_sub(allowance.units)
+            {
+                let budgets = context.pot(BUDGETS);
+                context.transfer((&budgets, &session), allowance.asset, allowance.units)?;
+                allowance.budget = left;
+            }
+            context.put(&PURPOSES, &id, &purpose);
+        }
+    }
+    context.put(
+        &PSEUDONYMS,
+        &at,
+        &Enrolment { session, week, has_voted: earlier.is_some_and(|earlier| earlier.has_voted) },
+    );
+    context.put(&SESSIONS, &(id, session), &pseudonym);
+    Ok(())
+}
+
+/// Returns the pseudonym that the sender acts for this week.
+fn session(context: &Context<'_, '_>, id: &PurposeId) -> Outcome<(Vec<u8>, Enrolment)> {
+    let pseudonym = context.get(&SESSIONS, &(id.clone(), context.sender)).ok_or(Error::NotEnrolled)?;
+    let enrolment = context.get(&PSEUDONYMS, &(id.clone(), pseudonym.clone()));
+    Ok((
+        pseudonym,
+        enrolment.filter(|enrolment| enrolment.week == week_of(context.time.0)).ok_or(Error::NotEnrolled)?,
+    ))
+}
+
+/// Pays the purpose's owner, and returns the payer's pseudonym.
+pub(super) fn pay(
+    context: &mut Context<'_, '_>,
+    id: &PurposeId,
+    asset: AssetId,
+    units: u64,
+) -> Outcome<Vec<u8>> {
+    open_purpose(context, id)?;
+    let (pseudonym, _) = session(context, id)?;
+    let sender = context.sender;
+    require(context, units > 0, AMOUNT_RULE)?;
+    context.transfer((&sender, &id.owner), asset, units)?;
+    Ok(pseudonym)
+}
+
+pub(super) fn vote(context: &mut Context<'_, '_>, id: &PurposeId, option: u8) -> Outcome {
+    let mut purpose = open_purpose(context, id)?;
+    let (pseudonym, enrolment) = session(context, id)?;
+    if enrolment.has_voted {
+        return Err(Error::AlreadyVoted.into());
+    }
+    require(context, usize::from(option) < purpose.votes.len(), "the poll has no such option")?;
+    purpose.votes.iter_mut().skip(option.into()).take(1).for_each(|votes| *votes = votes.saturating_add(1));
+    context.put(&PURPOSES, id, &purpose);
+    context.put(&PSEUDONYMS, &(id.clone(), pseudonym), &Enrolment { has_voted: true, ..enrolment });
+    Ok(())
+}

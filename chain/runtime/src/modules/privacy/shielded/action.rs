@@ -1,0 +1,147 @@
+//! Actions of the shielded module, and their descriptions.
+
+use wmall_proofs::Binding;
+use wmall_proofs::amount::RangeClaim;
+
+use super::state::Output;
+use crate::framework::proof::Claim;
+use crate::modules::prelude::*;
+
+/// Spends notes of the sender and creates notes, so that `spend + shield = outputs + unshield`.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
+#[schemars(rename = "NoteMove")]
+pub struct Move {
+    /// The asset of all notes.
+    pub asset: AssetId,
+    /// Ids of up to 16 notes. Their commitments are read from the state.
+    pub spend: Vec<u64>,
+    /// Units taken from the sender's public balance.
+    #[serde(with = "Decimal")]
+    pub shield: u64,
+    /// Up to 4 new notes.
+    pub outputs: Vec<Output>,
+    /// Units paid to the sender's public balance.
+    #[serde(with = "Decimal")]
+    pub unshield: u64,
+    /// The inputs' blinding factors less those of the outputs.
+    #[serde(with = "Hexadecimal")]
+    pub offset: [u8; 32],
+    /// The asset's auditor, who must sign too.
+    pub auditor: Option<AccountId>,
+    /// The sender's own id for the payment, which counts once. May be empty.
+    pub reference: String,
+    /// A range proof for the outputs. Empty without outputs.
+    #[serde(with = "Base64")]
+    pub proof: Vec<u8>,
+}
+
+impl Move {
+    pub(super) fn commitments(&self) -> Vec<[u8; 32]> {
+        self.outputs.iter().map(|output| output.commitment).collect()
+    }
+}
+
+/// An action of the shielded module.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(rename = "ShieldedAction")]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "the variants' descriptions cover their fields")]
+pub enum Act {
+    /// Allows hidden amounts of `asset`, or changes its `auditor`. For its issuer, or for POINT the council.
+    Enable { asset: AssetId, auditor: Option<AccountId> },
+    /// Shields, transfers or unshields.
+    Move(Move),
+}
+
+impl Act {
+    /// Encodes the action as a transaction body.
+    pub fn body(&self) -> Body {
+        body(SHIELDED_MODULE, self)
+    }
+
+    /// Decodes a transaction body, or returns `None` if it is not an action of this module.
+    pub fn of(body: &Body) -> Option<Self> {
+        act_in(SHIELDED_MODULE, body)
+    }
+}
+
+/// A retry has other notes and commitments, so a reference stands only for what is public.
+pub(super) fn public_part(asset: AssetId, payee: Option<AccountId>, amounts: (u64, u64)) -> Body {
+    Body { module: SHIELDED_MODULE, payload: encode(&(asset, payee, amounts)) }
+}
+
+/// Returns the [content](crate::payments::Referenced::content) of a reference, from the owner of the first output if that
+/// is not the sender, and the units that are shielded and unshielded.
+pub fn reference_content(asset: AssetId, payee: Option<AccountId>, amounts: (u64, u64)) -> [u8; 32] {
+    crate::payments::content_of(&public_part(asset, payee, amounts))
+}
+
+impl Action for Act {
+    fn describe(&self, _: Option<&Receipt>) -> Description {
+        match self {
+            Self::Enable { asset, auditor: None } => {
+                say!("[Allow|Allowed] hidden amounts of {asset}, without an auditor", asset)
+            }
+            Self::Enable { asset, auditor: Some(auditor) } => {
+                say!("[Allow|Allowed] hidden amounts of {asset}, audited by {auditor}", asset, auditor)
+            }
+            Self::Move(Move { asset, shield, unshield, outputs, reference, .. }) => {
+                let public = [
+                    (*shield > 0).then(|| message!("{amount} shielded", amount = amount(asset, shield))),
+                    (*unshield > 0)
+                        .then(|| message!("{amount} unshielded", amount = amount(asset, unshield))),
+                ];
+                let notes =
+                    outputs.iter().map(|output| message!("a hidden amount to {to}", to = output.owner));
+                let parts = Part::list(public.into_iter().flatten().chain(notes));
+                say!("[Move|Moved] hidden {asset}: {parts}", asset, parts).reference(reference)
+            }
+        }
+    }
+
+    fn proof(&mut self) -> Option<&mut Vec<u8>> {
+        if let Self::Move(action) = self {
+            (!action.outputs.is_empty()).then_some(&mut action.proof)
+        } else {
+            None
+        }
+    }
+
+    fn claim(self, _: &[u8; 32], binding: Binding) -> Option<Claim> {
+        let Self::Move(action) = self else { return None };
+        (!action.outputs.is_empty()).then(|| {
+            Claim::Range(RangeClaim { binding, commitments: action.commitments(), proof: action.proof })
+        })
+    }
+
+    fn named(self) -> Vec<AccountId> {
+        match self {
+            Self::Enable { auditor, .. } => Vec::from_iter(auditor),
+            Self::Move(action) => {
+                action.outputs.iter().map(|output| output.owner).chain(action.auditor).collect()
+            }
+        }
+    }
+
+    fn outgoing(&self, of: AssetId) -> u64 {
+        match self {
+            Self::Move(action) if action.asset == of => action.shield,
+            _ => 0,
+        }
+    }
+
+    /// Without outputs there is no proof to pay for, and the state only shrinks.
+    fn needs_permit(&self) -> bool {
+        matches!(self, Self::Move(action) if !action.outputs.is_empty())
+    }
+
+    fn electorate(&self) -> Option<Electorate> {
+        matches!(self, Self::Enable { .. }).then_some(Electorate::Seats)
+    }
+}
+
+/// Returns the payee that a reference stands for: the owner of the first note, unless that is the sender.
+pub fn payee(sender: &AccountId, first_owner: Option<AccountId>) -> Option<AccountId> {
+    first_owner.filter(|owner| owner != sender)
+}

@@ -1,0 +1,186 @@
+//! Reads members, points, rates and the backing of POINT, and records a till's entries.
+
+use serde_json::json;
+use wmall_base::clock::now_ms;
+use wmall_chain_api::KeyFile;
+use wmall_chain_runtime::exchange::{RATES, Rate};
+use wmall_chain_runtime::explain;
+use wmall_chain_runtime::members::{MEMBERS, Member};
+use wmall_chain_runtime::points::{
+    Act, CARDS, Card, Customer, ENTRIES, ENTRY_CONFLICT, Entry, Event, MERCHANTS, PROGRAMS, Program,
+};
+use wmall_chain_runtime::reserve::Backing;
+use wmall_client_light::ChainError;
+use wmall_ledger::{AccountId, AssetId, Position};
+
+use crate::ChainClient;
+use crate::execute::SendError;
+
+/// The result of [`ChainClient::record_entries`].
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Recording {
+    /// Number of entries that took effect.
+    pub recorded: u64,
+    /// Number of entries that had been recorded before.
+    pub repeated: u64,
+}
+
+/// Why [`ChainClient::record_entries`] failed. It is always safe to send the same entries again.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum RecordError {
+    /// The reference of the entry at this index was recorded with other content. No entry took effect.
+    #[error("a reference was recorded before with different content")]
+    Conflict(usize),
+    /// The ledger rejected the entries, and none took effect.
+    #[error("{reason}")]
+    Rejected {
+        /// The result code.
+        code: u16,
+        /// Its explanation.
+        reason: String,
+    },
+    /// The entries may or may not have been recorded.
+    #[error(transparent)]
+    Chain(#[from] ChainError),
+}
+
+fn required<T>(found: Option<T>, missing: impl FnOnce() -> String) -> Result<T, ChainError> {
+    found.ok_or_else(|| ChainError::NotFound(missing()))
+}
+
+impl ChainClient {
+    /// Returns a member of the consortium, proven.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::NotFound`] if the account was never admitted.
+    pub async fn member(&self, account: &AccountId) -> Result<Member, ChainError> {
+        required(self.table_entry(&MEMBERS, account).await?, || {
+            format!("{} is not a member", account.address())
+        })
+    }
+
+    /// Returns the merchant whose points have this symbol, proven.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::NotFound`] if no merchant's points have it.
+    pub async fn merchant_by_symbol(&self, symbol: &str) -> Result<AccountId, ChainError> {
+        let asset = Position(self.asset_by_symbol(symbol).await?.id.0.into());
+        required(self.table_entry(&MERCHANTS, &asset).await?, || {
+            format!("{symbol} is an asset, but not a merchant's points")
+        })
+    }
+
+    /// Returns a merchant's points, proven.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::NotFound`] if the account has not created any.
+    pub async fn points(&self, merchant: &AccountId) -> Result<Program, ChainError> {
+        required(self.table_entry(&PROGRAMS, merchant).await?, || {
+            format!("{} is not a merchant with points", merchant.address())
+        })
+    }
+
+    /// Returns a customer's debt, and the balance and link of a member number, proven.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::table_entry`].
+    pub async fn card(&self, asset: AssetId, customer: &Customer) -> Result<Card, ChainError> {
+        Ok(self.table_entry(&CARDS, &customer.position(asset)).await?.unwrap_or_default())
+    }
+
+    /// Returns a merchant's rate if it has posted one, proven.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::table_entry`].
+    pub async fn rate(&self, merchant: &AccountId) -> Result<Option<Rate>, ChainError> {
+        self.table_entry(&RATES, merchant).await
+    }
+
+    /// Returns what a trade of `units` would give now, unverified. With only `from`, it is the POINT received for a
+    /// sale; with only `to`, the POINT paid for a purchase; with both, the points received for a conversion.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::NotFound`] if a merchant has no rate, or the result overflows.
+    pub async fn quote(
+        &self,
+        from: Option<AccountId>,
+        to: Option<AccountId>,
+        units: u64,
+    ) -> Result<u64, ChainError> {
+        let query = json!({ "quote": { "from": from, "to": to, "units": units, "at_ms": now_ms() } });
+        self.quoted("exchange", query, "a merchant has not posted a rate").await
+    }
+
+    /// Returns the POINT that depositing `units` of points in the basket would mint now, or with `redeem` what taking
+    /// them out would cost, unverified.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::NotFound`] if the points are not listed or have no rate, or the result overflows.
+    pub async fn basket_quote(
+        &self,
+        merchant: &AccountId,
+        units: u64,
+        redeem: bool,
+    ) -> Result<u64, ChainError> {
+        let query =
+            json!({ "quote": { "merchant": merchant, "units": units, "redeem": redeem, "at_ms": now_ms() } });
+        self.quoted("reserve", query, "these points are not listed in the basket or have no rate").await
+    }
+
+    async fn quoted(&self, module: &str, query: serde_json::Value, cause: &str) -> Result<u64, ChainError> {
+        let units: Option<String> = self.query_as(module, query).await?;
+        required(units.and_then(|units| units.parse().ok()), || {
+            format!("there is no quote: {cause}, or the quantity is too large")
+        })
+    }
+
+    /// Returns the backing of POINT, unverified. [`Self::table_entry`] proves each of its parts.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::NotFound`] if the council has not created POINT.
+    pub async fn backing(&self) -> Result<Backing, ChainError> {
+        let backing = self.query_as("reserve", json!({ "backing": { "at_ms": now_ms() } })).await?;
+        required(backing, || "the council has not created POINT yet (`wmall reserve open`)".into())
+    }
+
+    /// Records up to 256 awards, reversals and redemptions in one transaction: all of them, or none. `key` belongs
+    /// to the merchant or its till. The transaction is simulated first, so a rejection usually costs no fee.
+    ///
+    /// # Errors
+    ///
+    /// See [`RecordError`].
+    pub async fn record_entries(
+        &self,
+        key: &KeyFile,
+        merchant: AccountId,
+        entries: &[Entry],
+    ) -> Result<Recording, RecordError> {
+        let body = Act::Record { merchant, entries: entries.to_vec() }.body();
+        let code = match self.planner(key).run(body).await {
+            Ok(receipt) => {
+                let repeated = Event::of(&receipt)
+                    .filter(|event| matches!(event, Event::Repeated { .. }))
+                    .count() as u64;
+                return Ok(Recording { recorded: entries.len() as u64 - repeated, repeated });
+            }
+            Err(error) => error.into_rejection().map_err(SendError::into_cause)?.code,
+        };
+        for (index, entry) in entries.iter().enumerate().filter(|_| code == ENTRY_CONFLICT) {
+            let first = self.table_entry(&ENTRIES, &(merchant, entry.reference.clone())).await?;
+            if first.is_some_and(|first| first.content != entry.content()) {
+                return Err(RecordError::Conflict(index));
+            }
+        }
+        Err(RecordError::Rejected { code, reason: explain(code) })
+    }
+}

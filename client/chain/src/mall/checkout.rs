@@ -1,0 +1,127 @@
+//! Turns a buyer's choices into a purchase.
+
+use wmall_chain_runtime::mall::{Conversion, Purchase, Shop, Units};
+use wmall_client_light::ChainError;
+use wmall_client_store::ClientError;
+use wmall_ledger::AccountId;
+
+use super::delivery::SealedAddress;
+use crate::ChainClient;
+
+/// Points that are converted to pay for an order.
+#[derive(Debug, Clone, Copy)]
+pub struct PayWith {
+    /// The merchant that issues the points.
+    pub merchant: AccountId,
+    /// The units to convert. `None` takes as many of the buyer's as the total needs.
+    pub units: Option<u64>,
+}
+
+/// What a buyer chooses.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct Checkout {
+    /// The goods.
+    pub lines: Vec<Units>,
+    /// The highest total to accept. By default it is the current total.
+    pub max_total: Option<u64>,
+    /// The rest is paid in POINT.
+    pub pay_with: Vec<PayWith>,
+    /// The account that gets the shop's commission.
+    pub referrer: Option<AccountId>,
+    /// The buyer's id for the order, which makes it safe to repeat.
+    pub reference: String,
+}
+
+/// A purchase at the current prices and rates.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct PricedOrder {
+    /// The content of the action `Place`.
+    pub purchase: Purchase,
+    /// The shop, proven.
+    pub shop: Shop,
+    /// Whether the reference has been used, so that sending the purchase only finds the first result.
+    pub is_repeat: bool,
+    buyer: AccountId,
+}
+
+impl PricedOrder {
+    /// Encrypts an address to the shop, unless the order is a repeat. Store the result once the purchase is planned,
+    /// and before it is sent.
+    ///
+    /// # Errors
+    ///
+    /// As [`SealedAddress::new`].
+    pub fn deliver_to(&mut self, address: &str) -> Result<Option<SealedAddress>, ClientError> {
+        let sealed =
+            (!self.is_repeat).then(|| SealedAddress::new(&self.shop, self.buyer, address)).transpose()?;
+        self.purchase.address = sealed.as_ref().map(|sealed| sealed.delivery().digest);
+        Ok(sealed)
+    }
+}
+
+impl ChainClient {
+    /// Prices an order of `buyer` at a shop.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::NotFound`] if a SKU is not for sale, or points cannot be converted.
+    pub async fn checkout(
+        &self,
+        buyer: AccountId,
+        shop: Shop,
+        checkout: Checkout,
+    ) -> Result<PricedOrder, ChainError> {
+        let Checkout { lines, max_total, pay_with, referrer, reference } = checkout;
+        let merchant = shop.merchant;
+        let is_repeat = !reference.is_empty() && self.reference(&buyer, &reference).await?.is_some();
+        let mut purchase = Purchase {
+            merchant,
+            lines,
+            max_total: 0,
+            min_return_days: 0,
+            convert: Vec::new(),
+            address: None,
+            referrer,
+            reference,
+        };
+        // The goods of a repeat may be off sale by now. The ledger compares only the lines.
+        if !is_repeat {
+            let priced = self.draft_purchase(merchant, purchase.lines.clone()).await?;
+            purchase.max_total = max_total.unwrap_or(priced.max_total);
+            purchase.min_return_days = priced.min_return_days;
+            let mut unpaid = priced.max_total;
+            for PayWith { merchant, units } in pay_with {
+                let units = match units {
+                    Some(units) => units,
+                    None if unpaid == 0 => continue,
+                    None => self.points_for(unpaid, &merchant, &buyer).await?,
+                };
+                let limit = self.quote(Some(merchant), None, units).await?;
+                unpaid = unpaid.saturating_sub(limit);
+                purchase.convert.push(Conversion { merchant, units, limit });
+            }
+        }
+        Ok(PricedOrder { purchase, shop, is_repeat, buyer })
+    }
+
+    /// Returns how many of a merchant's points yield `total`, or all that the buyer has.
+    async fn points_for(
+        &self,
+        total: u64,
+        merchant: &AccountId,
+        buyer: &AccountId,
+    ) -> Result<u64, ChainError> {
+        let asset = self.points(merchant).await?.asset;
+        let (holdings, _) = self.holdings(buyer).await?;
+        let balance = holdings.iter().find(|held| held.asset == asset).map_or(0, |held| held.balance);
+        match self.quote(Some(*merchant), None, balance).await? {
+            0 => Err(ChainError::NotFound("the buyer has too few of these points to convert".into())),
+            worth => {
+                Ok((u128::from(total) * u128::from(balance)).div_ceil(worth.into()).min(balance.into())
+                    as u64)
+            }
+        }
+    }
+}

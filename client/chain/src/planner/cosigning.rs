@@ -1,0 +1,156 @@
+//! Checks a transaction that somebody else has drafted, before it can be signed.
+//!
+//! A signature does not say in which role it was given. It counts for every account of its key that the transaction
+//! names, so a signer must know all of them.
+
+use std::time::Instant;
+
+use wmall_chain_api::{KeyFile, Stage};
+use wmall_chain_runtime::{cosigner_of, decode_act, has_decisions, shielded};
+use wmall_client_light::ChainError;
+use wmall_ledger::{AccountId, Transaction, council};
+use wmall_rbft::{Checker, PublicKey, Zip215};
+
+use super::error::{InvalidDraft, PlanError};
+use super::plan::Planner;
+use crate::ChainClient;
+use crate::execute::SendError;
+use crate::privacy::hidden::AuditedNote;
+use crate::send::{Acknowledged, Unsent};
+
+/// The role in which a key signs a draft.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum SigningAs {
+    /// The sender, the fee payer or the other side of a swap.
+    Party,
+    /// A member of the council, whose own accounts the draft cannot charge. If no validator responds, the key must be
+    /// in the genesis.
+    Council,
+    /// Like [`Self::Council`], for a key that joined after the genesis. It is not checked if no validator responds.
+    LaterCouncil,
+    /// The auditor of a hidden payment, whose own accounts the draft cannot charge.
+    Auditor,
+}
+
+/// A draft that [`Planner::check_draft`] has accepted for one key.
+#[derive(Debug, Clone)]
+pub struct CheckedDraft {
+    draft: Transaction,
+    signer: PublicKey,
+}
+
+fn require(holds: bool, otherwise: InvalidDraft) -> Result<(), InvalidDraft> {
+    if holds { Ok(()) } else { Err(otherwise) }
+}
+
+impl Planner<'_> {
+    /// Checks a draft's chain, action, expiry and earlier signatures, and that the key has this role in it.
+    ///
+    /// # Errors
+    ///
+    /// [`PlanError::Draft`] with the first check that fails.
+    pub async fn check_draft(&self, draft: Transaction, role: SigningAs) -> Result<CheckedDraft, PlanError> {
+        let unsigned = &draft.unsigned;
+        let id = unsigned.id();
+        let is_intact =
+            draft.signatures.iter().all(|signed| Zip215.check(&signed.key, &id.0, &signed.signature));
+        let is_council = matches!(role, SigningAs::Council | SigningAs::LaterCouncil);
+        let is_decision =
+            unsigned.sender == council() && unsigned.fee_payer.is_none() && has_decisions(&unsigned.body);
+        require(decode_act(&unsigned.body).is_some(), InvalidDraft::UnknownAction)?;
+        require(is_decision || !is_council, InvalidDraft::NoDecision)?;
+        require(unsigned.chain == self.chain.genesis().id().0.0, InvalidDraft::OtherChain)?;
+        require(unsigned.valid_until_ms >= wmall_base::clock::now_ms(), InvalidDraft::Expired)?;
+        require(is_intact, InvalidDraft::InvalidSignature)?;
+        match role {
+            SigningAs::Party => require(self.is_party(&draft).await?, InvalidDraft::NotParty)?,
+            SigningAs::Council | SigningAs::LaterCouncil => self.check_member(&draft, role).await?,
+            SigningAs::Auditor => drop(self.audit(&draft).await?),
+        }
+        Ok(CheckedDraft { draft, signer: self.key.public() })
+    }
+
+    /// Opens a hidden payment as its auditor.
+    ///
+    /// # Errors
+    ///
+    /// [`PlanError::Draft`] if the key is not its auditor, is also a party to it, or cannot read the amounts.
+    pub async fn audit(&self, draft: &Transaction) -> Result<(shielded::Move, Vec<AuditedNote>), PlanError> {
+        let Some(shielded::Act::Move(action)) = shielded::Act::of(&draft.unsigned.body) else {
+            return Err(InvalidDraft::NotAuditor.into());
+        };
+        require(!self.is_party(draft).await?, InvalidDraft::SpendsOwnFunds)?;
+        require(action.auditor == Some(self.key.account()), InvalidDraft::NotAuditor)?;
+        let notes = AuditedNote::all_in(&action, self.key).ok_or(InvalidDraft::UnreadableAmounts)?;
+        Ok((action, notes))
+    }
+
+    async fn is_party(&self, Transaction { unsigned, .. }: &Transaction) -> Result<bool, ChainError> {
+        for account in
+            [Some(unsigned.sender), unsigned.fee_payer, cosigner_of(&unsigned.body)].iter().flatten()
+        {
+            if self.chain.signs_for(&self.key.public(), account).await? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    async fn check_member(&self, draft: &Transaction, role: SigningAs) -> Result<(), InvalidDraft> {
+        let Ok((members, needed)) = self.chain.council().await else {
+            let is_founder = self.chain.genesis().council.keys.contains(&self.key.public());
+            return require(is_founder || role == SigningAs::LaterCouncil, InvalidDraft::CouncilUnknown);
+        };
+        require(members.contains(&self.key.public()), InvalidDraft::NotOnCouncil)?;
+        let are_members = draft.signatures.iter().all(|signed| members.contains(&signed.key));
+        require(are_members && draft.unsigned.signatures >= needed, InvalidDraft::OtherCouncil)
+    }
+}
+
+impl CheckedDraft {
+    /// Returns the draft.
+    pub fn transaction(&self) -> &Transaction {
+        &self.draft
+    }
+
+    /// Returns the draft with the key's signature.
+    ///
+    /// # Errors
+    ///
+    /// [`InvalidDraft::NotParty`] if it was checked for another key, and [`InvalidDraft::Complete`] if a further
+    /// signature would make it invalid.
+    pub fn sign(mut self, key: &KeyFile) -> Result<Transaction, InvalidDraft> {
+        require(key.public() == self.signer, InvalidDraft::NotParty)?;
+        key.add_to(&mut self.draft);
+        require(
+            self.draft.signatures.len() <= self.draft.unsigned.signatures.into(),
+            InvalidDraft::Complete,
+        )?;
+        Ok(self.draft)
+    }
+}
+
+impl ChainClient {
+    /// Whether a key is one of an account's signing keys, proven.
+    ///
+    /// # Errors
+    ///
+    /// Only the [common errors](ChainClient#errors).
+    pub async fn signs_for(&self, key: &PublicKey, account: &AccountId) -> Result<bool, ChainError> {
+        Ok(self.keys_of(account).await?.map_or(AccountId::of(key) == *account, |keys| keys.contains(key)))
+    }
+
+    /// Sends a draft that has all its signatures.
+    ///
+    /// # Errors
+    ///
+    /// [`PlanError::NonceUsed`] if it must be drafted again, and otherwise [`PlanError::Send`].
+    pub async fn send_draft(&self, draft: &Transaction, until: Stage) -> Result<Acknowledged, PlanError> {
+        let sent = self.send_before(draft, until, Instant::now() + self.network.timeout).await;
+        sent.map_err(|unsent| match unsent {
+            Unsent::NonceUsed(error) if !error.is_in_doubt() => PlanError::NonceUsed(error),
+            Unsent::NonceUsed(error) | Unsent::Other(error) => SendError::of(error, &draft.unsigned).into(),
+        })
+    }
+}

@@ -1,0 +1,175 @@
+//! Relays transfers between two chains. A relay is not trusted: it only carries proofs, which each chain verifies.
+
+use schemars::JsonSchema;
+use serde::Serialize;
+use serde_json::json;
+use wmall_base::clock::now_ms;
+use wmall_chain_api::{Hex, KeyFile};
+use wmall_chain_runtime::channels::{Act, CLAIMED, OUTBOX, PEERS, Peer, Side, Transfer};
+use wmall_chain_runtime::explain;
+use wmall_client_light::ChainError;
+use wmall_ledger::{Body, CertifiedCheckpoint, Key, Position, encode};
+
+use crate::ChainClient;
+use crate::tables::ProvenEntry;
+
+/// Maximum number of unsettled transfers that are listed.
+const MAX_TRANSFERS: usize = 65_536;
+
+/// What a relay did with a transfer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Relayed {
+    /// The recipient has been paid.
+    Delivered,
+    /// The deadline passed, and the sender has been paid back.
+    Refunded,
+}
+
+impl ChainClient {
+    /// Returns the chains that this one is connected to, as one validator reports them.
+    ///
+    /// # Errors
+    ///
+    /// Only the [common errors](ChainClient#errors).
+    pub async fn peers(&self) -> Result<Vec<Peer>, ChainError> {
+        self.query_as("channels", json!({ "peers": {} })).await
+    }
+
+    /// Returns this chain's connection to the chain `peer`, proven.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::NotFound`] if there is none.
+    pub async fn peer(&self, peer: &[u8; 32]) -> Result<Peer, ChainError> {
+        let none = || {
+            let [own, peer] = [self.network.genesis.id().0.0, *peer].map(|id| Hex(id).to_string());
+            ChainError::NotFound(format!(
+                "the council of chain {own:.16} has not connected chain {peer:.16}; see `wmall bridge connect`"
+            ))
+        };
+        self.latest_entry(&PEERS, peer).await?.ok_or_else(none)
+    }
+
+    /// Returns the first 65,536 transfers that this chain has sent and not settled, as one validator reports them.
+    ///
+    /// # Errors
+    ///
+    /// Only the [common errors](ChainClient#errors).
+    pub async fn outbox(&self) -> Result<Vec<Transfer>, ChainError> {
+        let mut all = Vec::new();
+        let mut from = 0u64;
+        while all.len() < MAX_TRANSFERS {
+            let page: Vec<Transfer> =
+                self.query_as("channels", json!({ "outbox": { "from": from.to_string() } })).await?;
+            let Some(last) = page.last() else { break };
+            from = last.id.saturating_add(1);
+            all.extend(page);
+        }
+        Ok(all)
+    }
+
+    /// Returns the action with which another chain's council connects to this chain. It names the validators of this
+    /// chain's genesis, so each member of that council can compare them with the genesis.
+    pub fn connection(&self, side: Side) -> Body {
+        let validators = self.network.genesis.validators.iter().map(|validator| validator.key).collect();
+        Act::Connect { peer: self.network.genesis.id().0.0, epoch: 0, validators, side }.body()
+    }
+
+    /// Brings this chain's record of `peer`'s validators up to date, so that retired ones are no longer trusted.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::act`]. [`ChainError::NotFound`] if the chains are not connected.
+    pub async fn follow_peer(&self, peer: &Self, key: &KeyFile) -> Result<(), ChainError> {
+        if peer.newest_final().await.is_none_or(|height| height == 0) {
+            return Ok(());
+        }
+        let ((certified, _), _) = peer.newest_entry(&PEERS.key(&[0; 32])).await?;
+        // An idle peer has no block of its new epoch yet.
+        if self.follow_to(peer, key, &certified).await? && certified.is_last_of_its_epoch() {
+            let follow = Act::Follow { peer: peer.network.genesis.id().0.0, checkpoint: encode(&certified) };
+            self.act(key, follow.body()).await?;
+        }
+        Ok(())
+    }
+
+    /// Follows `peer` to the epoch of a checkpoint. Returns false if this chain is already beyond that epoch.
+    async fn follow_to(
+        &self,
+        peer: &Self,
+        key: &KeyFile,
+        certified: &CertifiedCheckpoint,
+    ) -> Result<bool, ChainError> {
+        let id = peer.network.genesis.id().0.0;
+        let epoch = certified.checkpoint.epoch.0;
+        let known = self.peer(&id).await?.epoch;
+        let (_, ends) = peer.network.light_at(&*peer.nearest().await?, epoch).await?;
+        for end in ends.iter().filter(|end| (known..epoch).contains(&end.checkpoint.epoch.0)) {
+            // This fails if another relay was faster. Any other failure shows in the next step.
+            self.act(key, Act::Follow { peer: id, checkpoint: encode(end) }.body()).await?;
+        }
+        Ok(known <= epoch)
+    }
+
+    /// Makes this chain certify a new block, with a transaction that has no effect.
+    async fn advance(&self, key: &KeyFile) -> Result<(), ChainError> {
+        self.act(key, Act::Follow { peer: [0; 32], checkpoint: Vec::new() }.body()).await.map(drop)
+    }
+
+    /// Returns a proof of an entry of this chain that `verifier` accepts.
+    async fn entry_for(
+        &self,
+        verifier: &Self,
+        key: &KeyFile,
+        entry: &Key,
+    ) -> Result<ProvenEntry, ChainError> {
+        let proven = self.newest_entry(entry).await?;
+        if verifier.follow_to(self, key, &proven.0.0).await? {
+            return Ok(proven);
+        }
+        // The verifier has the end of an epoch, and this chain has been idle since.
+        self.advance(key).await?;
+        self.newest_entry(entry).await
+    }
+
+    /// Claims a transfer of this chain on `peer`, and settles it here. `key` pays the fees on both chains. This is safe
+    /// to repeat, also while other relays run.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::act`]. [`ChainError::Refused`] if the transfer can be neither claimed nor refunded yet.
+    pub async fn relay(
+        &self,
+        peer: &Self,
+        key: &KeyFile,
+        transfer: &Transfer,
+    ) -> Result<Relayed, ChainError> {
+        let own = self.network.genesis.id().0.0;
+        let id = transfer.id;
+        let sent = OUTBOX.key(&Position(id.into()));
+        let claim = CLAIMED.key(&(own, id));
+        let is_settleable = |((certified, _), claimed): &ProvenEntry| {
+            claimed.is_some() || certified.checkpoint.time.0 > transfer.deadline_ms
+        };
+        let mut obstacle = "no certified block has it yet".into();
+        if !peer.newest_entry(&claim).await.is_ok_and(|entry| is_settleable(&entry)) {
+            if now_ms() > transfer.deadline_ms {
+                // Only a block after the deadline proves that the transfer has expired.
+                peer.advance(key).await?;
+            } else if let (proof, Some(_)) = self.entry_for(peer, key, &sent).await? {
+                let claimed =
+                    peer.act(key, Act::Claim { peer: own, id, proof: encode(&proof) }.body()).await?;
+                obstacle = explain(claimed.receipt.code);
+            }
+        }
+        let failed = |step: &str, why| ChainError::Refused(format!("cannot {step} transfer {id}: {why}"));
+        let outcome = Some(peer.entry_for(self, key, &claim).await?).filter(is_settleable);
+        let (proof, claimed) = outcome.ok_or_else(|| failed("claim", obstacle))?;
+        let code = self.act(key, Act::Settle { id, proof: encode(&proof) }.body()).await?.receipt.code;
+        if code != 0 && self.newest_entry(&sent).await?.1.is_some() {
+            return Err(failed("settle", explain(code)));
+        }
+        Ok(if claimed.is_some() { Relayed::Delivered } else { Relayed::Refunded })
+    }
+}

@@ -1,0 +1,322 @@
+//! Hidden amounts: finds an account's notes, and builds and audits the actions that move them.
+//!
+//! Each note carries its opening, encrypted to its owner. A wallet therefore keeps nothing but its seed.
+
+use std::cmp::Reverse;
+use std::sync::Arc;
+
+use futures_util::{StreamExt, TryStreamExt, stream};
+use schemars::JsonSchema;
+use serde::Serialize;
+use serde_json::json;
+use wmall_base::random;
+use wmall_chain_api::KeyFile;
+use wmall_chain_runtime::payments::Referenced;
+use wmall_chain_runtime::shielded::{
+    Act, HiddenNote, MAX_INPUTS, Move, NOTES, Output, POOLS, Pool, note_position,
+};
+use wmall_client_light::ChainError;
+use wmall_client_store::{ReaderId, ReaderKey};
+use wmall_ledger::json::Decimal;
+use wmall_ledger::{AccountId, AssetId, Position};
+use wmall_proofs::amount::{self, Opening};
+
+use crate::ChainClient;
+use crate::signing::Provable;
+
+/// Maximum number of pages of 256 notes that are read for one account.
+const MAX_PAGES: usize = 1024;
+const CONCURRENT_PROOFS: usize = 8;
+
+/// A note that its owner has opened.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct OwnNote {
+    /// Its number.
+    #[serde(with = "Decimal")]
+    pub id: u64,
+    /// Its asset.
+    pub asset: AssetId,
+    /// The account that created it.
+    pub from: AccountId,
+    /// Its amount.
+    #[serde(with = "Decimal")]
+    pub units: u64,
+    #[serde(skip)]
+    seed: [u8; 32],
+}
+
+/// A new note as the auditor sees it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct AuditedNote {
+    /// The recipient.
+    pub owner: AccountId,
+    /// The amount.
+    #[serde(with = "Decimal")]
+    pub units: u64,
+}
+
+/// What to do with a number of units.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Payment {
+    /// Moves them from the public balance into a note.
+    Shield,
+    /// Pays them to an account, hidden.
+    Transfer(AccountId),
+    /// Moves them from notes to the public balance.
+    Unshield,
+}
+
+fn info(commitment: &[u8; 32]) -> Vec<u8> {
+    [&b"wmall 2026 note v1"[..], commitment].concat()
+}
+
+fn seal(reader: ReaderId, opening: &Opening) -> Result<Vec<u8>, ChainError> {
+    let message = [&opening.units.to_le_bytes()[..], &opening.seed].concat();
+    reader
+        .seal_message(&info(&opening.commitment()), &message)
+        .ok_or_else(|| ChainError::Refused(format!("cannot encrypt to {reader}")))
+}
+
+/// Returns `None` unless `sealed` is for this reader, and is the commitment's true opening.
+fn open(reader: &ReaderKey, commitment: &[u8; 32], sealed: &[u8]) -> Option<Opening> {
+    let message = reader.open_message(&info(commitment), sealed)?;
+    let (units, seed) = message.split_first_chunk()?;
+    Some(Opening { units: u64::from_le_bytes(*units), seed: seed.try_into().ok()? })
+        .filter(|opening| opening.commitment() == *commitment)
+}
+
+/// Chooses the largest notes that cover `units`, and as many empty ones as fit. Returns them with the change.
+fn choose(mut notes: Vec<OwnNote>, units: u64) -> Result<(Vec<OwnNote>, u64), ChainError> {
+    notes.sort_by_key(|note| Reverse(note.units));
+    let count = notes.iter().filter(|note| note.units > 0).count();
+    let mut sum = 0u64;
+    notes.retain(|note| {
+        let is_needed = sum < units;
+        sum = sum.saturating_add(if is_needed { note.units } else { 0 });
+        is_needed || note.units == 0
+    });
+    notes.truncate(MAX_INPUTS);
+    let covered = notes.iter().fold(0u64, |sum, note| sum.saturating_add(note.units));
+    let change = covered.checked_sub(units).ok_or_else(|| {
+        ChainError::Refused(match sum < units {
+            true => "the hidden balance is too low; `wmall hidden balance` shows it".into(),
+            false => format!(
+                "the amount needs more than {MAX_INPUTS} of the {count} notes; merge them first, by transferring up to \
+                 {covered} units to your own account"
+            ),
+        })
+    })?;
+    Ok((notes, change))
+}
+
+impl AuditedNote {
+    /// Opens the new notes of an action with the auditor's key. Returns `None` if it cannot open every one.
+    pub fn all_in(action: &Move, auditor: &KeyFile) -> Option<Vec<Self>> {
+        let reader = ReaderKey::of_account(auditor);
+        let audit = |output: &Output| {
+            Some(Self {
+                owner: output.owner,
+                units: open(&reader, &output.commitment, &output.for_auditor)?.units,
+            })
+        };
+        action.outputs.iter().map(audit).collect()
+    }
+}
+
+/// Returns a seed from which the sender can later confirm the amount that it paid: the random bytes, four bytes that
+/// mark this format, and a hash of the amount.
+fn seed_for_change(random: [u8; 20], paid: u64) -> [u8; 32] {
+    let mark = blake3::derive_key("wmall 2026 change seed v1", &random);
+    let amount = blake3::keyed_hash(&mark, &paid.to_le_bytes());
+    let seed = [&random, &mark[..4], &amount.as_bytes()[..8]].concat();
+    std::array::from_fn(|at| seed[at])
+}
+
+impl ChainClient {
+    /// Whether the first use of a reference was this payment. Returns `None` if its hidden amount cannot be compared.
+    pub async fn is_same_hidden(
+        &self,
+        key: &KeyFile,
+        first: &Referenced,
+        payment: Payment,
+        asset: AssetId,
+        units: u64,
+    ) -> Option<bool> {
+        let (recipient, public) = match payment {
+            Payment::Transfer(to) => (Some(to), (0, 0)),
+            Payment::Shield => (None, (units, 0)),
+            Payment::Unshield => (None, (0, units)),
+        };
+        let payee = wmall_chain_runtime::shielded::payee(&key.account(), recipient);
+        let is_same = first.content == wmall_chain_runtime::shielded::reference_content(asset, payee, public);
+        if is_same && payee.is_some() { self.paid_hidden(key, first, units).await } else { Some(is_same) }
+    }
+
+    /// Returns whether a hidden transfer of the key's account paid `units`, as one validator reports it. Returns `None`
+    /// if the transaction is no longer served, or was made by release 0.2.0.
+    async fn paid_hidden(&self, key: &KeyFile, first: &Referenced, units: u64) -> Option<bool> {
+        let client = self.any_indexed(first.height).await.ok()?;
+        let view =
+            wmall_chain_api::ChainApiClient::transaction(&client, first.transaction.into()).await.ok()?;
+        let outputs = json!(view).pointer_mut("/decoded/transaction/action/move/outputs")?.take();
+        let change = serde_json::from_value::<Vec<Output>>(outputs).ok()?.pop()?;
+        let seed = open(&ReaderKey::of_account(key), &change.commitment, &change.for_owner)?.seed;
+        let expected = seed_for_change(*seed.first_chunk()?, units);
+        (seed[..24] == expected[..24]).then_some(seed == expected)
+    }
+
+    /// Returns an asset's pool, proven.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::NotFound`] if the asset does not allow hidden amounts.
+    pub async fn pool(&self, asset: AssetId) -> Result<Pool, ChainError> {
+        self.latest_entry(&POOLS, &Position(asset.0.into())).await?.ok_or_else(|| {
+            ChainError::NotFound(format!(
+                "asset {asset} has no hidden amounts; its issuer allows them with `wmall hidden enable`"
+            ))
+        })
+    }
+
+    /// Returns the unspent notes of the key's account, each proven. Notes that the key cannot open are left out.
+    ///
+    /// # Errors
+    ///
+    /// Only the [common errors](ChainClient#errors).
+    pub async fn notes(&self, key: &KeyFile) -> Result<Vec<OwnNote>, ChainError> {
+        let owner = key.account();
+        let reader = ReaderKey::of_account(key);
+        let mut own = Vec::new();
+        let client = self.network.final_up_to(self.newest_final().await.unwrap_or(0)).await?;
+        let mut from = 0u64;
+        for _ in 0..MAX_PAGES {
+            let query = json!({ "notes": { "owner": owner, "from": from.to_string() } });
+            let page: Vec<HiddenNote> = crate::tables::query_at(&client, "shielded", query).await?;
+            let Some(next) = page.last().and_then(|last| last.id.checked_add(1)) else { break };
+            if !page.is_sorted_by(|one, other| one.id < other.id) || page[0].id < from {
+                return Err(ChainError::NotProven("the validator listed notes out of order".into()));
+            }
+            from = next;
+            let opened = page.into_iter().filter_map(|note| {
+                Some((open(&reader, &note.output.commitment, &note.output.for_owner)?, note))
+            });
+            // Anyone can encrypt an opening, so only the state shows that a note exists.
+            let prove = async |(Opening { units, seed }, note): (Opening, HiddenNote)| {
+                let stored = self.table_entry(&NOTES, &note_position(&owner, note.id)).await?;
+                let is_own = stored.as_ref() == Some(&note) && note.output.owner == owner;
+                Ok::<_, ChainError>(is_own.then_some(OwnNote {
+                    id: note.id,
+                    asset: note.asset,
+                    from: note.from,
+                    units,
+                    seed,
+                }))
+            };
+            let proofs: Vec<_> = opened.map(prove).collect();
+            let proven: Vec<_> = stream::iter(proofs).buffered(CONCURRENT_PROOFS).try_collect().await?;
+            own.extend(proven.into_iter().flatten());
+        }
+        Ok(own)
+    }
+
+    /// Builds a hidden payment of the key's account, for [`Self::execute_proven`]. If the asset has an auditor, use
+    /// [`Self::draft_proven`] instead. A `reference` makes the payment count once.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::NotFound`] if the asset has no pool, or a party no reader key. [`ChainError::Refused`] if the notes do
+    /// not cover the amount.
+    pub async fn hidden_payment(
+        &self,
+        key: &KeyFile,
+        payment: Payment,
+        (asset, units): (AssetId, u64),
+        reference: String,
+    ) -> Result<Provable, ChainError> {
+        let auditor = self.pool(asset).await?.auditor;
+        let sender = key.account();
+        let (inputs, change) = match payment {
+            Payment::Shield => (Vec::new(), units),
+            _ => choose(
+                self.notes(key).await?.into_iter().filter(|note| note.asset == asset).collect(),
+                units,
+            )?,
+        };
+        // A transfer has change even if that is zero. Otherwise its amount would be known to equal that of its inputs.
+        let amounts = match payment {
+            Payment::Transfer(to) if to == sender => vec![(sender, units.saturating_add(change))],
+            Payment::Transfer(to) => vec![(to, units), (sender, change)],
+            _ => Vec::from_iter((change > 0).then_some((sender, change))),
+        };
+        let audit_key = match &auditor {
+            Some(auditor) => Some(self.reader_of(auditor).await?),
+            None => None,
+        };
+        let mut openings = Vec::new();
+        let mut outputs = Vec::new();
+        let change_seed = seed_for_change(random::bytes(), units);
+        for (owner, units) in amounts {
+            let opening =
+                Opening { units, seed: if owner == sender { change_seed } else { random::bytes() } };
+            let registered = self.reader_of(&owner).await?;
+            let for_owner =
+                seal(if owner == sender { ReaderKey::of_account(key).id() } else { registered }, &opening)?;
+            let for_auditor = audit_key.map(|reader| seal(reader, &opening)).transpose()?.unwrap_or_default();
+            outputs.push(Output { owner, commitment: opening.commitment(), for_owner, for_auditor });
+            openings.push(opening);
+        }
+        let spent = Vec::from_iter(inputs.iter().map(|note| Opening { units: note.units, seed: note.seed }));
+        let action = Move {
+            asset,
+            spend: inputs.iter().map(|note| note.id).collect(),
+            shield: if payment == Payment::Shield { units } else { 0 },
+            unshield: if payment == Payment::Unshield { units } else { 0 },
+            offset: amount::offset(&spent, &openings),
+            proof: vec![0; amount::proof_length(outputs.len())],
+            outputs,
+            auditor,
+            reference,
+        };
+        let prover = Arc::new(move |binding: &_| amount::prove(binding, &openings, random::bytes()));
+        Ok(Provable {
+            body: Act::Move(action).body(),
+            cosigner: auditor.filter(|auditor| *auditor != sender),
+            prover: Some(prover),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_note_opens_only_for_its_reader_and_its_commitment() {
+        let reader = ReaderKey::generate();
+        let opening = Opening { units: 7, seed: [1; 32] };
+        let sealed = seal(reader.id(), &opening).unwrap();
+        let commitment = opening.commitment();
+        assert_eq!(
+            (sealed.len(), open(&reader, &commitment, &sealed)),
+            (wmall_chain_runtime::shielded::SEALED_BYTES, Some(opening))
+        );
+        assert_eq!(open(&ReaderKey::generate(), &commitment, &sealed), None);
+        let boast =
+            reader.id().seal_message(&info(&commitment), &[&700u64.to_le_bytes()[..], &[1; 32]].concat());
+        assert_eq!(open(&reader, &commitment, &boast.unwrap()), None);
+    }
+
+    #[test]
+    fn the_largest_notes_are_spent_and_empty_ones_are_swept() {
+        let note =
+            |units| OwnNote { id: 0, asset: AssetId(0), from: AccountId([0; 32]), units, seed: [0; 32] };
+        let chosen = |all: &[u64], units| {
+            let (notes, change) =
+                choose(all.iter().copied().map(note).collect(), units).map_err(|why| why.to_string())?;
+            Ok::<_, String>((Vec::from_iter(notes.iter().map(|note| note.units)), change))
+        };
+        assert_eq!(chosen(&[1, 0, 5, 3], 7), Ok((vec![5, 3, 0], 1)));
+        assert!(chosen(&[1, 2], 4).unwrap_err().contains("too low"));
+        assert!(chosen(&[1; 20], 17).unwrap_err().contains("merge"));
+    }
+}

@@ -1,0 +1,94 @@
+//! Finds the commands that a user may have meant, in any part of the command tree.
+
+use clap::Command;
+
+/// Words that people try, and the commands that do the job.
+const SYNONYMS: &[(&str, &[&str])] = &[
+    ("balance", &["chain account"]),
+    ("key new", &["key create"]),
+    ("pay", &["chain transfer"]),
+    ("send", &["chain transfer"]),
+    ("cp", &["put", "get"]),
+    ("upload", &["put"]),
+    ("download", &["get"]),
+    ("list", &["ls"]),
+    ("delete", &["rm"]),
+    ("mb", &["bucket create"]),
+    ("login", &["user init"]),
+];
+const MAX_SUGGESTIONS: usize = 5;
+
+/// Returns every visible command below `parent`, with its words.
+pub(crate) fn all_commands(parent: &Command) -> Vec<(String, &Command)> {
+    let mut all = Vec::new();
+    for command in parent.get_subcommands().filter(|one| !one.is_hide_set() && one.get_name() != "help") {
+        let name = command.get_name();
+        all.push((name.into(), command));
+        all.extend(
+            all_commands(command).into_iter().map(|(words, found)| (format!("{name} {words}"), found)),
+        );
+    }
+    all
+}
+
+/// Suggests commands for a command line in which `unknown` is not a subcommand.
+pub(super) fn for_unknown(root: &Command, line: &[String], unknown: &str) -> Option<String> {
+    let mut parent = root;
+    let mut typed = String::new();
+    for word in line.iter().take_while(|word| *word != unknown) {
+        if let Some(command) = parent.find_subcommand(word) {
+            parent = command;
+            typed += &format!("{word} ");
+        }
+    }
+    typed += unknown;
+    let synonyms = SYNONYMS.iter().filter(|(tried, _)| *tried == typed).flat_map(|(_, commands)| *commands);
+    let all = all_commands(root);
+    let elsewhere =
+        all.iter().map(|(words, _)| words.as_str()).filter(|words| words.ends_with(&format!(" {typed}")));
+    let describe = |words| {
+        let about = all.iter().find(|(known, _)| known == words)?.1.get_about()?.to_string();
+        Some(format!("`wmall {words}`: {}", about.split(". ").next()?))
+    };
+    let lines = Vec::from_iter(synonyms.copied().chain(elsewhere).filter_map(describe).take(MAX_SUGGESTIONS));
+    (!lines.is_empty()).then(|| lines.join("\n       "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn hints_of_result_codes_name_existing_commands_and_options() {
+        let root = crate::args::command();
+        let all = all_commands(&root);
+        let quoted = wmall_chain_runtime::result_codes().iter().flat_map(|result| result.hint.split('`'));
+        let exists = |line: &str| {
+            let (words, option) =
+                line.split_once(" --").map_or((line, None), |(words, option)| (words, Some(option)));
+            let has_option = |command: &Command| command.get_arguments().any(|arg| arg.get_long() == option);
+            all.iter().any(|(known, command)| known == words && (option.is_none() || has_option(command)))
+        };
+        let unknown = Vec::from_iter(
+            quoted.filter_map(|text| text.strip_prefix("wmall ")).filter(|line| !exists(line)),
+        );
+        assert!(unknown.is_empty(), "{unknown:?}");
+    }
+
+    #[test]
+    fn unknown_commands_point_to_existing_ones() {
+        let root = crate::args::command();
+        let suggest = |line: &str| {
+            let words = Vec::from_iter(line.split(' ').map(String::from));
+            for_unknown(&root, &words, words.last().unwrap()).unwrap_or_default()
+        };
+        for (tried, commands) in SYNONYMS {
+            assert!(
+                commands.iter().all(|command| suggest(tried).contains(&format!("`wmall {command}`"))),
+                "{tried}"
+            );
+        }
+        assert!(suggest("-o json key new").contains("`wmall chain key new`"));
+        assert_eq!(suggest("frobnicate"), "");
+    }
+}

@@ -1,0 +1,236 @@
+//! `wmall gov`: locked WMALL, candidates, elections and proposals.
+
+use std::path::{Path, PathBuf};
+
+use clap::{Subcommand, ValueEnum};
+use wmall_chain_runtime::gov::{Act, Association, Contender, Node};
+use wmall_client::ChainClient;
+use wmall_ledger::{decode, encode, show_key};
+use wmall_proto::Address;
+
+use super::proposals::{self, MotionArgs};
+use super::units::{parse_wmall, wmall};
+use crate::cmd::chain::account::{Recipient, SignArgs, load};
+use crate::cmd::chain::council::propose;
+use crate::cmd::chain::draft::check_replaceable;
+use crate::cmd::chain::transaction::{ExecuteArgs, execute};
+use crate::cmd::context::Context;
+use crate::cmd::files::{read, replace};
+use crate::cmd::loyalty::merchant::{MerchantOf, fields};
+use crate::exit::{Failure, Outcome};
+use crate::output::{table, time};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Choice {
+    Yes,
+    No,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum GovCommand {
+    /// Show the seats, the candidates and the election, as one validator reports them.
+    Show,
+    /// As a member, lock or unlock WMALL. Unlocked WMALL returns after some weeks.
+    Lock {
+        /// The WMALL that is locked from now on, in total. 0 unlocks all.
+        #[arg(long, value_name = "AMOUNT", value_parser = parse_wmall)]
+        total: u64,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
+    /// Show a member's locked WMALL and voting weight, as one validator reports them.
+    Power {
+        /// Address or key file of the member, or the symbol of its points.
+        member: MerchantOf,
+    },
+    /// With a node's key, state that the node runs for a member.
+    Ready {
+        #[command(flatten)]
+        sign: SignArgs,
+        /// Address of the member's account.
+        #[arg(long, value_name = "ACCOUNT")]
+        member: Recipient,
+        /// Address at which the validators reach the node.
+        #[arg(long, value_name = "HOST:PORT")]
+        address: Address,
+        /// File to write the statement to.
+        #[arg(long, value_name = "FILE")]
+        out: PathBuf,
+    },
+    /// As a member, stand for election with a node, and lock the stake.
+    Stand {
+        /// The node's statement, from `gov ready`.
+        file: PathBuf,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
+    /// As a merchant, have the validators accept your node as a follower.
+    Follow {
+        /// The node's statement, from `gov ready`.
+        file: PathBuf,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
+    /// As a candidate, withdraw and give up your seat.
+    Retire {
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
+    /// Approve up to 21 candidates in the open election. This replaces your earlier ballot.
+    Elect {
+        /// Address of each candidate, or the symbol of its points.
+        #[arg(required = true)]
+        candidates: Vec<MerchantOf>,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
+    /// Open a vote on decisions or on a text, and pay the deposit.
+    Propose {
+        #[command(flatten)]
+        motion: MotionArgs,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
+    /// List the proposals as one validator reports them, or show one, verified by a proof.
+    Proposals {
+        /// Id of the proposal to show.
+        id: Option<u64>,
+    },
+    /// Vote on a proposal. This replaces your earlier vote.
+    Vote {
+        /// Id of the proposal.
+        proposal: u64,
+        /// Whether you approve.
+        choice: Choice,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
+    /// Draft a decision that puts a member into a controlling group, which votes as one.
+    Group {
+        /// Address of the member, or the symbol of its points.
+        member: MerchantOf,
+        /// Name of the group. Omit it to take the member out of its group.
+        group: Option<String>,
+        /// File to write the draft decision to.
+        #[arg(long, value_name = "FILE")]
+        out: PathBuf,
+    },
+    /// Draft the council decision that hands its powers to the association. This cannot be undone.
+    HandOver {
+        /// File to write the draft decision to.
+        #[arg(long, value_name = "FILE")]
+        out: PathBuf,
+    },
+}
+
+fn describe(association: &Association) -> String {
+    let since = association
+        .since_ms
+        .map_or("the council".into(), |ms| format!("the association, since {}", time(ms)));
+    let election = association.election.iter().flat_map(|election| {
+        let state =
+            if election.until_ms > wmall_runtime::clock::now_ms() { "is open until" } else { "ended at" };
+        [
+            ("election", format!("number {} {state} {}", election.number, time(election.until_ms))),
+            ("next", time(election.next_ms)),
+        ]
+    });
+    let row = |Contender { key, candidate, has_seat, is_running, is_offender, votes, rank }: &Contender| {
+        let state = match (is_offender, is_running) {
+            (true, _) => "equivocated",
+            _ if candidate.as_ref().is_some_and(|candidate| candidate.is_retiring) => "retiring",
+            (_, Some(true)) => "running",
+            (_, Some(false)) => "missing",
+            (_, None) => "not seen yet",
+        };
+        vec![
+            candidate.as_ref().map_or("not a candidate".into(), |candidate| candidate.member.address()),
+            if *has_seat { "yes" } else { "no" }.into(),
+            state.into(),
+            votes.to_string(),
+            rank.map(|rank| rank.to_string()).unwrap_or_default(),
+            show_key(key),
+        ]
+    };
+    format!(
+        "{}\n{}",
+        fields(
+            [("decides", since), ("weight", association.total_weight.to_string())]
+                .into_iter()
+                .chain(election)
+        ),
+        table(&["member", "seat", "state", "votes", "rank", "node"], association.contenders.iter().map(row))
+    )
+}
+
+fn read_node(file: &Path) -> Outcome<Node> {
+    decode(&read(file)?).map_err(|_| {
+        Failure::usage(format!("{} is not a node's statement", file.display()))
+            .hint("create it with `wmall gov ready`")
+    })
+}
+
+async fn power(context: &Context, chain: &ChainClient, member: &MerchantOf) -> Outcome {
+    context.format.print(&chain.voting_power(&member.account(chain).await?).await?, |power| {
+        let lock = &power.lock;
+        let unlocking = format!("{} WMALL, until {}", wmall(lock.unlocking), time(lock.unlock_ms));
+        let more = [
+            (lock.unlocking > 0).then_some(("unlocking", unlocking)),
+            (!lock.group.is_empty()).then(|| ("group", lock.group.clone())),
+        ];
+        let head =
+            [("weight", power.weight.to_string()), ("locked", format!("{} WMALL", wmall(lock.locked)))];
+        fields(head.into_iter().chain(more.into_iter().flatten()))
+    })
+}
+
+pub(crate) async fn run(context: &Context, chain: &ChainClient, command: GovCommand) -> Outcome {
+    let (act, args) = match command {
+        GovCommand::Show => return context.format.print(&chain.association().await?, describe),
+        GovCommand::Power { member } => return power(context, chain, &member).await,
+        GovCommand::Proposals { id: None } => return proposals::list(context, chain).await,
+        GovCommand::Proposals { id: Some(id) } => return proposals::show(context, chain, id).await,
+        GovCommand::HandOver { out } => return propose(context, chain, Act::HandOver.body(), &out).await,
+        GovCommand::Group { member, group, out } => {
+            let act = Act::SetGroup {
+                member: member.account(chain).await?,
+                group: group.unwrap_or_default().trim().into(),
+            };
+            return propose(context, chain, act.body(), &out).await;
+        }
+        GovCommand::Ready { sign, member, address, out } => {
+            let key = load(&sign.key)?;
+            let member = member.checked(chain).await?;
+            if key.account() == member {
+                return Err(Failure::usage("this is the member's key, not a node's")
+                    .hint("use the node's validator.key"));
+            }
+            let node = Node::sign(
+                &chain.genesis().id(),
+                &member,
+                address.to_string(),
+                (key.public(), &key.signer()),
+            );
+            check_replaceable::<Node>(&out)?;
+            replace(&out, &encode(&node))?;
+            context.confirm(format!(
+                "created {}; the member sends it with `gov stand` or `gov follow`",
+                out.display()
+            ));
+            return Ok(());
+        }
+        GovCommand::Lock { total, execute } => (Act::Lock { units: total }, execute),
+        GovCommand::Stand { file, execute } => (Act::Stand(read_node(&file)?), execute),
+        GovCommand::Follow { file, execute } => (Act::Follow(read_node(&file)?), execute),
+        GovCommand::Retire { execute } => (Act::Retire, execute),
+        GovCommand::Elect { candidates, execute } => {
+            let accounts = candidates.iter().map(|candidate| candidate.account(chain));
+            (Act::Elect { candidates: futures_util::future::try_join_all(accounts).await? }, execute)
+        }
+        GovCommand::Propose { motion, execute } => (Act::Propose(motion.motion(chain)?), execute),
+        GovCommand::Vote { proposal, choice, execute } => {
+            (Act::Vote { proposal, approves: choice == Choice::Yes }, execute)
+        }
+    };
+    execute(context, chain, act.body(), &args).await
+}

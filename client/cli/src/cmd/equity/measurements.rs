@@ -1,0 +1,128 @@
+//! An attestor's samples of the store, summed per period, and the figures that follow from them.
+
+use std::collections::BTreeMap;
+
+use bincode::{Decode, Encode};
+use wmall_chain_runtime::point::BPS;
+use wmall_chain_runtime::rewards::NodeFigures;
+use wmall_proto::holdings::Holdings;
+
+type DiskKey = [u8; 32];
+
+/// The sums over one disk's samples.
+#[derive(Debug, Default, Encode, Decode)]
+struct DiskSums {
+    node: String,
+    samples: u64,
+    available: u64,
+    bytes: [u128; 3],
+    challenges: (u64, u64),
+    was_quarantined: bool,
+}
+
+#[derive(Debug, Default, Encode, Decode)]
+struct PeriodSums {
+    samples: u64,
+    disks: BTreeMap<DiskKey, DiskSums>,
+}
+
+/// Passed and failed challenges by disk.
+type Challenges = BTreeMap<DiskKey, (u64, u64)>;
+
+/// The content of an attestor's state file.
+#[derive(Debug, Default, Encode, Decode)]
+pub(super) struct Measurements {
+    /// The open period and the one before it, by number.
+    periods: BTreeMap<u32, PeriodSums>,
+    /// The leader's counts of challenges in the last sample, and their id.
+    counts: Option<(u64, Challenges)>,
+}
+
+impl Measurements {
+    /// Adds a sample to a period, and forgets all periods before the preceding one.
+    pub(super) fn add(&mut self, period: u32, sample: &Holdings) {
+        self.periods.retain(|number, _| number.saturating_add(1) >= period);
+        let counts = sample.disks.iter().map(|disk| (disk.key, disk.challenges)).collect();
+        let before = self.counts.replace((sample.tally, counts));
+        let sums = self.periods.entry(period).or_default();
+        sums.samples += 1;
+        for disk in &sample.disks {
+            // The first sample has counts from before the measurement. A new leader starts at 0.
+            let (passed, failed) = match &before {
+                None => disk.challenges,
+                Some((tally, counts)) => {
+                    counts.get(&disk.key).copied().filter(|_| *tally == sample.tally).unwrap_or_default()
+                }
+            };
+            let own = sums
+                .disks
+                .entry(disk.key)
+                .or_insert_with(|| DiskSums { node: disk.node.to_string(), ..DiskSums::default() });
+            (own.samples, own.available) = (own.samples + 1, own.available + u64::from(disk.is_available));
+            own.bytes.iter_mut().zip(disk.bytes).for_each(|(sum, bytes)| *sum += u128::from(bytes));
+            own.challenges.0 += disk.challenges.0.saturating_sub(passed);
+            own.challenges.1 += disk.challenges.1.saturating_sub(failed);
+            own.was_quarantined |= disk.is_quarantined;
+        }
+    }
+
+    /// Returns each node's figures in a period with the keys of its disks, in order of their names. The bytes of a disk
+    /// count only if it has passed a challenge, and was never in quarantine.
+    pub(super) fn figures(&self, period: u32) -> Option<Vec<(NodeFigures, Vec<DiskKey>)>> {
+        let sums = self.periods.get(&period)?;
+        let mut nodes = BTreeMap::<_, Vec<_>>::new();
+        sums.disks.iter().for_each(|disk| nodes.entry(&disk.1.node).or_default().push(disk));
+        let figures = |(node, disks): (&String, Vec<(&DiskKey, &DiskSums)>)| {
+            let trusted = || disks.iter().map(|(_, disk)| *disk).filter(|disk| !disk.was_quarantined);
+            let sum = |of: fn(&DiskSums) -> u64| trusted().map(of).sum::<u64>();
+            let [unprotected_bytes, single_bytes, double_bytes] = [0, 1, 2].map(|class| {
+                let total: u128 =
+                    trusted().filter(|disk| disk.challenges.0 > 0).map(|disk| disk.bytes[class]).sum();
+                u64::try_from(total / u128::from(sums.samples)).unwrap_or(u64::MAX)
+            });
+            let figures = NodeFigures {
+                node: node.clone(),
+                disk: *disks[0].0,
+                unprotected_bytes,
+                single_bytes,
+                double_bytes,
+                passed: sum(|disk| disk.challenges.0).try_into().unwrap_or(u32::MAX),
+                failed: sum(|disk| disk.challenges.1).try_into().unwrap_or(u32::MAX),
+                availability_bps: (sum(|disk| disk.available) * BPS / sum(|disk| disk.samples).max(1)) as u16,
+            };
+            (figures, disks.iter().map(|(key, _)| **key).collect())
+        };
+        Some(nodes.into_iter().map(figures).collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use wmall_proto::holdings::DiskHolding;
+
+    use super::*;
+
+    #[test]
+    fn only_verified_bytes_count_across_a_change_of_leader() {
+        let mut all = Measurements::default();
+        for (step, (tally, passed)) in [(1, 100), (1, 103), (2, 2), (2, 4)].into_iter().enumerate() {
+            // Disk 1 is quarantined once, disk 2 is never challenged, and disk 0 is down once.
+            let disk = |key: u8| DiskHolding {
+                node: "n".parse().unwrap(),
+                key: [key; 32],
+                bytes: [0, 0, 100 * (step as u64 + 1)],
+                is_available: (key, step) != (0, 1),
+                is_quarantined: (key, step) == (1, 2),
+                challenges: (if key == 2 { 0 } else { passed }, 0),
+            };
+            all.add(7, &Holdings { tally, disks: (0..3).map(disk).collect() });
+        }
+        let (figures, disks) = all.figures(7).unwrap().remove(0);
+        assert_eq!(
+            (figures.double_bytes, figures.passed, figures.availability_bps, disks.len()),
+            (250, 7, 8750, 3)
+        );
+        all.add(9, &Holdings::default());
+        assert!(all.figures(7).is_none());
+    }
+}

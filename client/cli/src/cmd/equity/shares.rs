@@ -1,0 +1,310 @@
+//! `wmall equity`: creates and lists WMALL, shows and claims what it earns, and drafts the treasury's decisions.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+use schemars::JsonSchema;
+use serde::Serialize;
+use wmall_chain_api::Hex;
+use wmall_chain_runtime::equity::{Act, Beneficiaries, Committee, Grant, LAST_MONTH, Overview, months_after};
+use wmall_chain_runtime::rewards::{self, Attestors, Budget};
+use wmall_client::ChainClient;
+use wmall_ledger::AccountId;
+use wmall_ledger::json::Decimal;
+
+use super::units::wmall;
+use crate::cmd::chain::account::{AccountOf, Recipient, id_of, parse_account, parse_key};
+use crate::cmd::chain::amount::{AssetOf, parse_amount, parse_symbol};
+use crate::cmd::chain::council::propose;
+use crate::cmd::chain::transaction::{ExecuteArgs, execute};
+use crate::cmd::context::Context;
+use crate::cmd::loyalty::merchant::{fields, name_of, parse_point, point};
+use crate::exit::Outcome;
+use crate::output::{table, time};
+
+#[derive(Debug, Args)]
+pub(crate) struct CommitteeArgs {
+    /// Public key of a member of the foundation's committee. Repeatable.
+    #[arg(long = "committee", value_name = "KEY", required = true, value_parser = parse_key)]
+    keys: Vec<Hex>,
+    /// Number of the committee's keys that must sign. [default: a majority]
+    #[arg(long, value_name = "N")]
+    threshold: Option<u8>,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct BeneficiaryArgs {
+    /// Address of the account that receives the financing allocation.
+    #[arg(long, value_name = "ACCOUNT")]
+    financing: Recipient,
+    /// Address of the account that receives the community allocation.
+    #[arg(long, value_name = "ACCOUNT")]
+    community: Recipient,
+    /// Address of the account that receives the research allocation.
+    #[arg(long, value_name = "ACCOUNT")]
+    research: Recipient,
+    /// Address of the account that receives the business allocation.
+    #[arg(long, value_name = "ACCOUNT")]
+    business: Recipient,
+    /// Address of the account that receives the marketing allocation.
+    #[arg(long, value_name = "ACCOUNT")]
+    marketing: Recipient,
+    /// Address of the account that receives the team allocation.
+    #[arg(long, value_name = "ACCOUNT")]
+    team: Recipient,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum EquityCommand {
+    /// Show the supply of WMALL, its releases, the income and the rewards, as one validator reports them.
+    Show,
+    /// Show the dividends and rewards that an account can claim, as one validator reports them.
+    Earnings {
+        /// Address, id or key file of the account.
+        #[arg(value_parser = parse_account)]
+        account: AccountOf,
+    },
+    /// Claim your dividends, or your rewards.
+    Claim {
+        /// Claim the rewards for trade and storage instead of the dividends.
+        #[arg(long)]
+        rewards: bool,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
+    /// As a merchant, name the community that shares your rewards.
+    Community {
+        /// Address of a member with the role `community`. Omit it to name none.
+        account: Option<Recipient>,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
+    /// Draft a council decision that creates the one billion WMALL. The accounts cannot be changed later.
+    Create {
+        /// Symbol of the asset, in case another asset has taken WMALL.
+        #[arg(long, default_value = "WMALL", value_parser = parse_symbol)]
+        symbol: String,
+        #[command(flatten)]
+        to: Box<BeneficiaryArgs>,
+        #[command(flatten)]
+        committee: CommitteeArgs,
+        /// File to write the draft decision to.
+        #[arg(long, value_name = "FILE")]
+        out: PathBuf,
+    },
+    /// Draft the council decision that declares the listing, from which the releases count.
+    List {
+        /// File to write the draft decision to.
+        #[arg(long, value_name = "FILE")]
+        out: PathBuf,
+    },
+    /// Draft a decision that pays from the treasury.
+    Spend {
+        /// Address or id of the receiving account.
+        to: Recipient,
+        /// Quantity with the asset's decimals, such as 2.50.
+        #[arg(long)]
+        amount: String,
+        /// Symbol or id of the asset.
+        #[arg(long, default_value = "POINT")]
+        asset: AssetOf,
+        /// File to write the draft decision to.
+        #[arg(long, value_name = "FILE")]
+        out: PathBuf,
+    },
+    /// Draft a decision that replaces the keys of the foundation's committee.
+    Committee {
+        #[command(flatten)]
+        committee: CommitteeArgs,
+        /// File to write the draft decision to.
+        #[arg(long, value_name = "FILE")]
+        out: PathBuf,
+    },
+    /// Draft a decision that sets the budgets of the rewards per period.
+    Budget {
+        /// POINT for merchants and communities.
+        #[arg(long, value_name = "AMOUNT", value_parser = parse_point)]
+        trade: u64,
+        /// POINT for data nodes.
+        #[arg(long, value_name = "AMOUNT", value_parser = parse_point)]
+        storage: u64,
+        /// File to write the draft decision to.
+        #[arg(long, value_name = "FILE")]
+        out: PathBuf,
+    },
+    /// Draft a decision that replaces the accounts which report on the store.
+    Attestors {
+        /// Addresses of up to seven attestors.
+        #[arg(required = true)]
+        accounts: Vec<Recipient>,
+        /// Number of attestors that must confirm a figure. [default: a majority]
+        #[arg(long, value_name = "N")]
+        threshold: Option<u8>,
+        /// File to write the draft decision to.
+        #[arg(long, value_name = "FILE")]
+        out: PathBuf,
+    },
+}
+
+/// WMALL and the rewards.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "ShownEquity")]
+pub(crate) struct Shown {
+    #[serde(flatten)]
+    equity: Overview,
+    /// The time of the next quarterly release, in milliseconds since the Unix epoch.
+    next_release_ms: Option<u64>,
+    rewards: rewards::Overview,
+}
+
+/// What an account can claim, in units of POINT.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct Claimable {
+    #[serde(with = "Decimal")]
+    dividends: u64,
+    #[serde(with = "Decimal")]
+    rewards: u64,
+    /// The community that a merchant has named.
+    community: Option<AccountId>,
+}
+
+fn majority(count: usize) -> u8 {
+    u8::try_from(count / 2 + 1).unwrap_or(u8::MAX)
+}
+
+impl From<CommitteeArgs> for Committee {
+    fn from(args: CommitteeArgs) -> Self {
+        let keys = Vec::from_iter(std::collections::BTreeSet::from_iter(args.keys.iter().map(|key| key.0)));
+        Self { threshold: args.threshold.unwrap_or(majority(keys.len())), keys }
+    }
+}
+
+fn describe(Shown { equity, next_release_ms, rewards }: &Shown) -> String {
+    let income = equity.income;
+    let budget = rewards.budget;
+    let head = fields([
+        ("supply", format!("{} WMALL, of which {} earn", wmall(equity.supply), wmall(equity.earning))),
+        ("listed", equity.listed_ms.map_or("not yet".into(), time)),
+        ("release", next_release_ms.map_or("none is scheduled".into(), time)),
+        ("income", format!("{} POINT since the last split", point(equity.unsplit))),
+        ("dividends", format!("{} POINT so far, {} claimed", point(income.dividends), point(income.claimed))),
+        (
+            "buyback",
+            format!("{} POINT so far, {} unspent", point(income.buyback), point(equity.buyback_funds)),
+        ),
+        (
+            "treasury",
+            format!(
+                "{} POINT and {} WMALL in {}",
+                point(equity.treasury_point),
+                wmall(equity.treasury_wmall),
+                wmall_chain_runtime::wmall::treasury().address()
+            ),
+        ),
+        (
+            "budgets",
+            format!("{} POINT for trade, {} for storage", point(budget.trade), point(budget.storage)),
+        ),
+    ]);
+    let grant = |grant: &Grant| {
+        vec![
+            name_of(grant.allocation),
+            wmall(grant.allocation.total()),
+            wmall(grant.released),
+            grant.beneficiary.address(),
+        ]
+    };
+    let attestor = |account: &AccountId| {
+        vec![account.address(), if rewards.reported.contains(account) { "yes" } else { "no" }.into()]
+    };
+    let attestors = &rewards.attestors.accounts;
+    let attestors = (!attestors.is_empty())
+        .then(|| table(&["attestor", "reported on the last period"], attestors.iter().map(attestor)));
+    let grants = table(&["allocation", "total", "released", "account"], equity.grants.iter().map(grant));
+    format!("{head}\n{grants}\n\n{}", attestors.unwrap_or_default())
+}
+
+async fn show(context: &Context, chain: &ChainClient) -> Outcome {
+    let equity = chain.equity().await?;
+    let now_ms = wmall_runtime::clock::now_ms();
+    let next = |listed_ms| {
+        (3..=LAST_MONTH).step_by(3).map(|month| months_after(listed_ms, month)).find(|at| *at > now_ms)
+    };
+    let shown =
+        Shown { next_release_ms: equity.listed_ms.and_then(next), equity, rewards: chain.rewards().await? };
+    context.format.print(&shown, describe)
+}
+
+async fn earnings(context: &Context, chain: &ChainClient, account: &AccountId) -> Outcome {
+    let dividends = chain.dividends(account).await?;
+    let earnings = chain.earnings(account).await?;
+    let shown = Claimable { dividends, rewards: earnings.claimable, community: earnings.community };
+    context.format.print(&shown, |shown| {
+        let amounts = [("dividends", shown.dividends), ("rewards", shown.rewards)];
+        let community = shown.community.map(|account| ("community", account.address()));
+        fields(
+            amounts
+                .map(|(name, units)| (name, format!("{} POINT", point(units))))
+                .into_iter()
+                .chain(community),
+        )
+    })
+}
+
+pub(super) async fn checked(
+    chain: &ChainClient,
+    all: impl IntoIterator<Item = Recipient>,
+) -> Outcome<Vec<AccountId>> {
+    futures_util::future::try_join_all(all.into_iter().map(|account| account.checked(chain))).await
+}
+
+pub(crate) async fn run(context: &Context, chain: &ChainClient, command: EquityCommand) -> Outcome {
+    let (decision, out) = match command {
+        EquityCommand::Show => return show(context, chain).await,
+        EquityCommand::Earnings { account } => return earnings(context, chain, &id_of(account)?).await,
+        EquityCommand::Claim { rewards, execute: args } => {
+            let body = if rewards { rewards::Act::Claim.body() } else { Act::Claim.body() };
+            return execute(context, chain, body, &args).await;
+        }
+        EquityCommand::Community { account, execute: args } => {
+            let community = checked(chain, account).await?.pop();
+            return execute(context, chain, rewards::Act::Join { community }.body(), &args).await;
+        }
+        EquityCommand::Create { symbol, to, committee, out } => {
+            let beneficiaries = Box::new(Beneficiaries {
+                financing: to.financing.checked(chain).await?,
+                community: to.community.checked(chain).await?,
+                research: to.research.checked(chain).await?,
+                business: to.business.checked(chain).await?,
+                marketing: to.marketing.checked(chain).await?,
+                team: to.team.checked(chain).await?,
+            });
+            (Act::Create { symbol, beneficiaries, committee: committee.into() }.body(), out)
+        }
+        EquityCommand::List { out } => (Act::List.body(), out),
+        EquityCommand::Spend { to, amount, asset, out } => {
+            let to = to.checked(chain).await?;
+            let info = asset.info(chain).await?;
+            (
+                Act::Spend { asset: info.id, to, units: parse_amount(&amount, info.asset.decimals)? }.body(),
+                out,
+            )
+        }
+        EquityCommand::Committee { committee, out } => (Act::SetCommittee(committee.into()).body(), out),
+        EquityCommand::Budget { trade, storage, out } => {
+            (rewards::Act::SetBudget(Budget { trade, storage }).body(), out)
+        }
+        EquityCommand::Attestors { accounts, threshold, out } => {
+            let threshold = threshold.unwrap_or(majority(accounts.len()));
+            (
+                rewards::Act::SetAttestors(Attestors {
+                    accounts: checked(chain, accounts).await?,
+                    threshold,
+                })
+                .body(),
+                out,
+            )
+        }
+    };
+    propose(context, chain, decision, &out).await
+}

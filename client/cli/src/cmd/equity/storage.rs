@@ -1,0 +1,233 @@
+//! `wmall node payout`, `rewards` and `attest`: the storage rewards, for operators and for attestors.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::Subcommand;
+use schemars::JsonSchema;
+use serde::Serialize;
+use serde_json::json;
+use wmall_chain_api::{Hex, KeyFile};
+use wmall_chain_runtime::rewards::{Act, MAX_NODES, NodeReward, Registration};
+use wmall_client::{ChainClient, Client};
+use wmall_data_node::{Config, Superblock};
+use wmall_ledger::{AccountId, decode, encode};
+use wmall_proto::NodeName;
+use wmall_runtime::clock::now_ms;
+use wmall_runtime::human::parse_duration;
+
+use super::measurements::Measurements;
+use super::units::trimmed;
+use crate::cmd::chain::account::{Recipient, SignArgs, load};
+use crate::cmd::chain::transaction::{ExecuteArgs, execute};
+use crate::cmd::context::Context;
+use crate::cmd::files::{read, replace};
+use crate::cmd::loyalty::merchant::point;
+use crate::exit::{Failure, Outcome};
+use crate::output::{bytes, printable, table, time};
+
+/// The start of an attestor's state file. The chain id and the measurements follow.
+const MAGIC: &[u8] = b"wmall attestor 1\n";
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum RewardCommand {
+    /// Register the account that receives a data node's storage rewards.
+    ///
+    /// Run it on the data node, as a user that can read its disks, and again after adding or wiping a disk.
+    Payout {
+        /// Address or id of the account.
+        account: Recipient,
+        /// The data node's configuration file.
+        #[arg(long, value_name = "FILE")]
+        node_config: PathBuf,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
+    /// Show the data nodes' figures and storage rewards in recent periods, as one validator reports them.
+    Rewards {
+        /// Name of the data node. [default: all]
+        name: Option<NodeName>,
+    },
+    /// As an attestor, measure the store, and report on each period. Runs until it is stopped.
+    Attest {
+        #[command(flatten)]
+        sign: SignArgs,
+        /// File that keeps the measurements across restarts.
+        #[arg(long, value_name = "FILE")]
+        state: PathBuf,
+        /// Time between two samples. It is shortened to a tenth of the period if that is less.
+        #[arg(long, value_name = "TIME", value_parser = parse_duration, default_value = "1min")]
+        every: Duration,
+    },
+}
+
+/// A data node's result in one period.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct NodePeriod {
+    period: u32,
+    /// End of the period, in milliseconds since the Unix epoch.
+    until_ms: u64,
+    #[serde(flatten)]
+    result: NodeReward,
+}
+
+fn registrations(chain: &ChainClient, account: AccountId, file: &Path) -> Outcome<Vec<Registration>> {
+    let config = Config::load(file)?;
+    let signed_ms = now_ms();
+    let message = Registration::message(&chain.genesis().id(), &account, signed_ms);
+    let sign = |disk: &wmall_data_node::DiskConfig| {
+        let key = Superblock::load(&disk.path)
+            .map_err(|why| Failure::local(format!("cannot read disk {}", disk.name), &why))?
+            .key;
+        let disk = key.verification_key().into();
+        let signature = key.sign(&message).to_bytes();
+        Ok(Registration { disk, account, signed_ms, signature })
+    };
+    config.raw.disks.iter().map(sign).collect()
+}
+
+async fn rewards(context: &Context, chain: &ChainClient, name: Option<NodeName>) -> Outcome {
+    let overview = chain.rewards().await?;
+    let mut all = Vec::new();
+    for period in &overview.periods {
+        let nodes = chain.node_rewards(period.number).await?.into_iter();
+        let nodes = nodes.filter(|node| name.as_ref().is_none_or(|name| name.as_str() == node.figures.node));
+        all.extend(nodes.map(|result| NodePeriod {
+            period: period.number,
+            until_ms: period.until_ms,
+            result,
+        }));
+    }
+    if all.is_empty() {
+        context.confirm(
+            "note: a node is listed once attestors have reported on it, and the next period has ended; `wmall status` has the nodes' names",
+        );
+    }
+    let row =
+        |NodePeriod { period, until_ms, result: NodeReward { figures, account, reward } }: &NodePeriod| {
+            vec![
+                format!("{period}, to {}", time(*until_ms)),
+                printable(&figures.node),
+                [figures.unprotected_bytes, figures.single_bytes, figures.double_bytes]
+                    .map(bytes)
+                    .join(" / "),
+                format!("{} of {}", figures.passed, u64::from(figures.passed) + u64::from(figures.failed)),
+                format!("{}%", trimmed(figures.availability_bps.into(), 2)),
+                point(*reward),
+                account.map_or("none; see `node payout`".into(), |account| account.address()),
+            ]
+        };
+    let columns = [
+        "period",
+        "node",
+        "bytes that survive 0 / 1 / 2 losses",
+        "challenges",
+        "available",
+        "POINT",
+        "account",
+    ];
+    context.format.print(&all, |all| table(&columns, all.iter().map(row)))
+}
+
+struct Attestor<'a> {
+    context: &'a Context,
+    chain: &'a ChainClient,
+    key: KeyFile,
+    state: PathBuf,
+    measurements: Measurements,
+    /// The open period, as of the last response of a validator.
+    period: Option<u32>,
+    /// The time between two samples.
+    every: Duration,
+}
+
+impl Attestor<'_> {
+    fn head(&self) -> Vec<u8> {
+        [MAGIC, &self.chain.genesis().id().0.0].concat()
+    }
+
+    fn save(&self) -> Outcome {
+        replace(&self.state, &[self.head(), encode(&self.measurements)].concat())
+    }
+
+    /// Reports on the period that ended last, unless that has been done.
+    async fn report(&mut self) -> Outcome {
+        let overview = self.chain.rewards().await?;
+        let own = self.key.account();
+        self.period = overview.periods.first().map(|open| open.number);
+        if let Some(open) = overview.periods.first() {
+            self.every =
+                self.every.min(Duration::from_millis(open.until_ms.saturating_sub(open.from_ms) / 10));
+        }
+        if !overview.attestors.accounts.contains(&own) {
+            return Err(Failure::usage(format!("{} is not an attestor", own.address())));
+        }
+        let period = self.period.unwrap_or(0).saturating_sub(1);
+        let Some(all) = self.measurements.figures(period).filter(|_| !overview.reported.contains(&own))
+        else {
+            return Ok(());
+        };
+        let mut nodes = Vec::new();
+        for (mut figures, disks) in all {
+            let mut is_registered = false;
+            for disk in disks {
+                is_registered = !self.chain.query("rewards", json!({ "payout": Hex(disk) })).await?.is_null();
+                if is_registered {
+                    figures.disk = disk;
+                    break;
+                }
+            }
+            nodes.push((is_registered, figures));
+        }
+        nodes.sort_by_key(|(is_registered, _)| !is_registered);
+        let mut nodes = Vec::from_iter(nodes.into_iter().take(MAX_NODES).map(|(_, figures)| figures));
+        nodes.sort_by(|one, other| one.node.cmp(&other.node));
+        self.chain.planner(&self.key).run(Act::Report { period, nodes }.body()).await?;
+        self.context.confirm(format!("reported on period {period}"));
+        Ok(())
+    }
+
+    async fn sample(&mut self, store: &Client) -> Outcome {
+        let Some(period) = self.period else { return Ok(()) };
+        self.measurements.add(period, &store.holdings().await?);
+        self.save()
+    }
+
+    async fn run(mut self) -> Outcome {
+        if self.state.exists() {
+            let stored = read(&self.state)?.strip_prefix(&self.head()[..]).and_then(|rest| decode(rest).ok());
+            self.measurements = stored.ok_or_else(|| {
+                Failure::usage(format!("{} is not an attestor's state for this chain", self.state.display()))
+                    .hint("choose a new file for --state; the report then covers only the rest of the period")
+            })?;
+        }
+        self.save()?;
+        let store = self.context.connect().await?;
+        store.holdings().await?;
+        loop {
+            for (what, done) in
+                [("report", self.report().await), ("sample the store", self.sample(&store).await)]
+            {
+                if let Err(failure) = done {
+                    tracing::warn!(why = failure.reason(), "cannot {what}; trying again");
+                }
+            }
+            tokio::time::sleep(self.every.max(Duration::from_secs(1))).await;
+        }
+    }
+}
+
+pub(crate) async fn run(context: &Context, chain: &ChainClient, command: RewardCommand) -> Outcome {
+    match command {
+        RewardCommand::Payout { account, node_config, execute: args } => {
+            let all = registrations(chain, account.checked(chain).await?, &node_config)?;
+            execute(context, chain, Act::Register(all).body(), &args).await
+        }
+        RewardCommand::Rewards { name } => rewards(context, chain, name).await,
+        RewardCommand::Attest { sign, state, every } => {
+            let key = load(&sign.key)?;
+            let measurements = Measurements::default();
+            Attestor { context, chain, key, state, measurements, period: None, every }.run().await
+        }
+    }
+}

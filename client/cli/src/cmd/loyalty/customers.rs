@@ -1,0 +1,246 @@
+//! The subcommands of `wmall points` that concern one customer.
+
+use std::path::PathBuf;
+
+use clap::builder::NonEmptyStringValueParser;
+use clap::{ArgGroup, Args, Subcommand};
+use schemars::JsonSchema;
+use serde::Serialize;
+use wmall_chain_runtime::points::{Act, Change, Customer, Entry, MemberId, Program};
+use wmall_client::ChainClient;
+use wmall_ledger::AccountId;
+
+use super::merchant::{Acting, MerchantOf, SecretArgs, fields, parse_member, program_of};
+use crate::cmd::chain::account::{AccountOf, Recipient, id_of, load, parse_account};
+use crate::cmd::chain::amount::{parse_amount, show_amount};
+use crate::cmd::chain::transaction::{ExecuteArgs, execute};
+use crate::cmd::context::Context;
+use crate::exit::{Failure, Outcome};
+
+/// The options of an award, a reversal or a redemption.
+#[derive(Debug, Args)]
+pub(crate) struct EntryArgs {
+    /// The customer's number in the merchant's own system.
+    #[arg(long, value_name = "NUMBER", value_parser = parse_member)]
+    member: Option<String>,
+    /// Your own id for this, such as the receipt number. It counts once, so running the command again is safe.
+    #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
+    reference: String,
+    #[command(flatten)]
+    secret: SecretArgs,
+    #[command(flatten)]
+    acting: Acting,
+}
+
+impl EntryArgs {
+    async fn resolve(&self, chain: &ChainClient) -> Outcome<(Program, Option<MemberId>)> {
+        let program = self.acting.program(chain).await?;
+        let Some(number) = &self.member else { return Ok((program, None)) };
+        Ok((program, Some(self.secret.checked(&program, Some(&self.acting.key()?))?.member(number))))
+    }
+
+    async fn record(
+        self,
+        context: &Context,
+        chain: &ChainClient,
+        program: &Program,
+        change: Change,
+    ) -> Outcome {
+        let act = Act::Record {
+            merchant: program.merchant,
+            entries: vec![Entry { reference: self.reference, change }],
+        };
+        execute(context, chain, act.body(), &self.acting.execute).await
+    }
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum CustomerCommand {
+    /// Award points for a sale, to a wallet or a member number.
+    #[command(group = ArgGroup::new("customer").args(["to", "member"]).required(true))]
+    Award {
+        /// Address or id of the customer's account.
+        #[arg(long, value_name = "ACCOUNT")]
+        to: Option<Recipient>,
+        /// Number of points.
+        #[arg(long)]
+        points: String,
+        #[command(flatten)]
+        entry: EntryArgs,
+    },
+    /// Take points back for a refund. Missing points become a debt that later awards pay first.
+    #[command(group = ArgGroup::new("customer").args(["sale", "member"]).required(true))]
+    Reverse {
+        /// Reference of the award to reverse.
+        #[arg(long, value_name = "REFERENCE")]
+        sale: Option<String>,
+        /// Number of points. [default: all that remain of --sale]
+        #[arg(long, required_unless_present = "sale")]
+        points: Option<String>,
+        #[command(flatten)]
+        entry: EntryArgs,
+    },
+    /// Spend points on goods: your own at --merchant, or as a till those of --member.
+    Redeem {
+        /// Number of points.
+        #[arg(long)]
+        points: String,
+        #[command(flatten)]
+        entry: EntryArgs,
+    },
+    /// Show the balance and debt of a member number or a wallet, verified by proofs.
+    Balance(BalanceArgs),
+    /// Link a member number to a wallet, and move points between them.
+    #[command(subcommand)]
+    Link(LinkCommand),
+}
+
+#[derive(Debug, Args)]
+#[command(group = ArgGroup::new("customer").args(["account", "member"]).required(true))]
+pub(crate) struct BalanceArgs {
+    /// The customer's number in the merchant's own system.
+    #[arg(long, value_name = "NUMBER", value_parser = parse_member)]
+    member: Option<String>,
+    /// Address, id or key file of the customer's account.
+    #[arg(long, value_parser = parse_account)]
+    account: Option<AccountOf>,
+    /// Symbol of the merchant's points, or its address. [default: the account of --key]
+    #[arg(long, env = "WMALL_MERCHANT")]
+    merchant: Option<MerchantOf>,
+    /// The merchant's key file. Nothing is signed.
+    #[arg(long, value_name = "FILE", env = "WMALL_KEY")]
+    key: Option<PathBuf>,
+    #[command(flatten)]
+    secret: SecretArgs,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum LinkCommand {
+    /// As a merchant or its till, offer a member number to a customer's wallet.
+    Offer {
+        /// Address or id of the customer's account.
+        account: Recipient,
+        /// The customer's number in the merchant's own system.
+        #[arg(long, value_name = "NUMBER", value_parser = parse_member)]
+        member: String,
+        #[command(flatten)]
+        secret: SecretArgs,
+        #[command(flatten)]
+        acting: Acting,
+    },
+    /// As a customer, accept an offer, and move the member number's points to your wallet.
+    Accept {
+        /// Symbol of the merchant's points, or its address.
+        merchant: MerchantOf,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
+    /// As a customer, move points from your wallet back to your member number.
+    Return {
+        /// Symbol of the merchant's points, or its address.
+        merchant: MerchantOf,
+        /// Number of points.
+        #[arg(long)]
+        points: String,
+        /// Your own id for this. It counts once, so running the command again is safe.
+        #[arg(long, value_name = "TEXT")]
+        reference: Option<String>,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
+}
+
+/// A customer's points, as decimal strings.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "PointsBalance")]
+pub(crate) struct Balance {
+    /// The points under the member number, or in the wallet.
+    balance: String,
+    /// The points that later awards pay first.
+    debt: String,
+    /// The wallet that the member number is linked to. Its points are not in `balance`.
+    linked: Option<AccountId>,
+}
+
+async fn balance(context: &Context, chain: &ChainClient, args: BalanceArgs) -> Outcome {
+    let key = args.key.as_deref().map(load).transpose()?;
+    let program = program_of(chain, args.merchant.as_ref(), key.as_ref()).await?;
+    let card = match args.account.map(id_of).transpose()? {
+        Some(account) => {
+            let held = chain.holdings(&account).await?.0.into_iter().find(|held| held.asset == program.asset);
+            let mut card = chain.card(program.asset, &Customer::Account(account)).await?;
+            card.balance = held.map_or(0, |held| held.balance);
+            card
+        }
+        None => {
+            let member =
+                args.secret.checked(&program, key.as_ref())?.member(&args.member.unwrap_or_default());
+            chain.card(program.asset, &Customer::Member(member)).await?
+        }
+    };
+    let [balance, debt] = [card.balance, card.debt].map(|units| show_amount(units, program.decimals));
+    context.format.print(&Balance { balance, debt, linked: card.account }, |shown| {
+        let linked = shown.linked.map(|account| ("linked to", account.address()));
+        fields([("balance", shown.balance.clone()), ("debt", shown.debt.clone())].into_iter().chain(linked))
+    })
+}
+
+async fn link(context: &Context, chain: &ChainClient, command: LinkCommand) -> Outcome {
+    let (act, args) = match command {
+        LinkCommand::Offer { account, member, secret, acting } => {
+            let program = acting.program(chain).await?;
+            let account = account.checked(chain).await?;
+            let member = secret.checked(&program, Some(&acting.key()?))?.member(&member);
+            (Act::OfferLink { merchant: program.merchant, member, account }, acting.execute)
+        }
+        LinkCommand::Accept { merchant, execute } => {
+            (Act::AcceptLink { merchant: merchant.account(chain).await? }, execute)
+        }
+        LinkCommand::Return { merchant, points, reference, execute } => {
+            let Program { merchant, decimals, .. } = merchant.program(chain).await?;
+            (
+                Act::Return {
+                    merchant,
+                    units: parse_amount(&points, decimals)?,
+                    reference: reference.unwrap_or_default(),
+                },
+                execute,
+            )
+        }
+    };
+    execute(context, chain, act.body(), &args).await
+}
+
+pub(crate) async fn run(context: &Context, chain: &ChainClient, command: CustomerCommand) -> Outcome {
+    match command {
+        CustomerCommand::Award { to, points, entry } => {
+            let (program, member) = entry.resolve(chain).await?;
+            let customer = match to {
+                Some(to) => Customer::Account(to.checked(chain).await?),
+                None => Customer::Member(member.ok_or_else(|| Failure::usage("give --to or --member"))?),
+            };
+            let change = Change::Award { customer, units: parse_amount(&points, program.decimals)? };
+            entry.record(context, chain, &program, change).await
+        }
+        CustomerCommand::Reverse { sale, points, entry } => {
+            let (program, member) = entry.resolve(chain).await?;
+            let units = points.map(|points| parse_amount(&points, program.decimals)).transpose()?;
+            let change = match member.zip(units) {
+                Some((member, units)) => Change::Deduct { member, units },
+                None => Change::Reverse { sale: sale.unwrap_or_default(), units },
+            };
+            entry.record(context, chain, &program, change).await
+        }
+        CustomerCommand::Redeem { points, entry } => {
+            let (program, member) = entry.resolve(chain).await?;
+            let units = parse_amount(&points, program.decimals)?;
+            if let Some(member) = member {
+                return entry.record(context, chain, &program, Change::Redeem { member, units }).await;
+            }
+            let act = Act::Redeem { merchant: program.merchant, units, reference: entry.reference };
+            execute(context, chain, act.body(), &entry.acting.execute).await
+        }
+        CustomerCommand::Balance(args) => balance(context, chain, args).await,
+        CustomerCommand::Link(command) => link(context, chain, command).await,
+    }
+}

@@ -1,0 +1,196 @@
+//! `wmall exchange`: posts rates, and trades points.
+
+use std::time::Duration;
+
+use clap::{Args, Subcommand, ValueEnum};
+use schemars::JsonSchema;
+use serde::Serialize;
+use wmall_chain_runtime::exchange::{Act, FeeMode, PRICE_DECIMALS};
+use wmall_chain_runtime::point::POINT_DECIMALS;
+use wmall_chain_runtime::points::Program;
+use wmall_client::{ChainClient, DEFAULT_SLIPPAGE_BPS, Trade};
+use wmall_ledger::AccountId;
+
+use super::merchant::{Acting, MerchantOf, parse_percent};
+use crate::cmd::chain::amount::{Labels, parse_amount, show_amount};
+use crate::cmd::chain::transaction::{ExecuteArgs, execute};
+use crate::cmd::context::Context;
+use crate::cmd::parse::parse_duration;
+use crate::exit::{Failure, Outcome};
+use crate::output::time;
+
+#[derive(Debug, Clone, Copy, ValueEnum)]
+pub(crate) enum Mode {
+    /// Consumers trade at the rate, and you pay a fee on the volume with each statement.
+    Settled,
+    /// Consumers sell below the rate and buy above it, and you pay no fee.
+    Spread,
+}
+
+/// The options of a trade.
+#[derive(Debug, Args)]
+pub(crate) struct TradeArgs {
+    /// Number of points.
+    #[arg(long)]
+    pub(crate) points: String,
+    /// How much worse than the current quote the result may be, in percent. [default: 0.5]
+    #[arg(long, value_name = "PERCENT", value_parser = parse_percent)]
+    slippage: Option<u16>,
+    /// The least to receive, or the most to pay, instead of --slippage.
+    #[arg(long, value_name = "AMOUNT", conflicts_with = "slippage")]
+    limit: Option<String>,
+    /// Your own id for the trade. It counts once, so running the command again is safe.
+    #[arg(long, value_name = "TEXT")]
+    reference: Option<String>,
+    #[command(flatten)]
+    pub(crate) execute: ExecuteArgs,
+}
+
+impl TradeArgs {
+    /// Trades points of `merchant`.
+    pub(crate) async fn run(
+        self,
+        context: &Context,
+        chain: &ChainClient,
+        merchant: MerchantOf,
+        trade: impl FnOnce(AccountId) -> Trade,
+    ) -> Outcome {
+        let program = merchant.program(chain).await?;
+        let trade = trade(program.merchant);
+        let units = parse_amount(&self.points, program.decimals)?;
+        let quote = chain.price(trade, units).await?;
+        let limit = match (&self.limit, trade) {
+            (None, _) => trade.limit(quote, self.slippage.unwrap_or(DEFAULT_SLIPPAGE_BPS)),
+            (Some(limit), Trade::Convert { to, .. }) => {
+                parse_amount(limit, chain.points(&to).await?.decimals)?
+            }
+            (Some(limit), _) => parse_amount(limit, POINT_DECIMALS)?,
+        };
+        execute(context, chain, trade.body(units, limit, self.reference.unwrap_or_default()), &self.execute)
+            .await
+    }
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum ExchangeCommand {
+    /// As a merchant, post the price of one point. A change takes effect after a delay.
+    Rate {
+        /// Price in POINT, with up to 8 decimals, such as 0.01.
+        price: String,
+        /// How long consumers can trade at this price.
+        #[arg(long, value_name = "TIME", value_parser = parse_duration, default_value = "30days")]
+        valid: Duration,
+        #[command(flatten)]
+        acting: Acting,
+    },
+    /// As a merchant, choose who pays for trades.
+    Mode {
+        /// The fee mode.
+        mode: Mode,
+        #[command(flatten)]
+        acting: Acting,
+    },
+    /// Show what a trade would give or cost at the current rates.
+    Quote {
+        /// Symbol of the points to give, or POINT.
+        from: MerchantOf,
+        /// Symbol of the points to get, or POINT.
+        to: MerchantOf,
+        /// Number of points to give or, if FROM is POINT, to buy.
+        #[arg(long)]
+        points: String,
+    },
+    /// Sell points to their merchant for POINT.
+    Sell {
+        /// Symbol of the merchant's points, or its address.
+        merchant: MerchantOf,
+        #[command(flatten)]
+        trade: TradeArgs,
+    },
+    /// Buy points from their merchant for POINT.
+    Buy {
+        /// Symbol of the merchant's points, or its address.
+        merchant: MerchantOf,
+        #[command(flatten)]
+        trade: TradeArgs,
+    },
+    /// Convert one merchant's points to another's. Any change stays with you in POINT.
+    Convert {
+        /// Symbol of the points to give.
+        from: MerchantOf,
+        /// Symbol of the points to get.
+        to: MerchantOf,
+        #[command(flatten)]
+        trade: TradeArgs,
+    },
+}
+
+/// The two sides of a trade, as decimal strings in the assets FROM and TO.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct Quote {
+    give: String,
+    get: String,
+}
+
+async fn quote(context: &Context, chain: &ChainClient, sides: [MerchantOf; 2], points: &str) -> Outcome {
+    let side = async |side: &MerchantOf| match side {
+        MerchantOf::Symbol(symbol) if symbol == "POINT" => Ok(None),
+        side => side.program(chain).await.map(Some),
+    };
+    let from = side(&sides[0]).await?;
+    let to = side(&sides[1]).await?;
+    let first = from
+        .or(to)
+        .filter(|_| from != to)
+        .ok_or_else(|| Failure::usage("a trade needs two different assets"))?;
+    let units = parse_amount(points, first.decimals)?;
+    let merchant = |side: Option<Program>| side.map(|side| side.merchant);
+    let quoted = chain.quote(merchant(from), merchant(to), units).await?;
+    let (give, get) = if from.is_some() { (units, quoted) } else { (quoted, units) };
+    let show =
+        |side: Option<Program>, units| show_amount(units, side.map_or(POINT_DECIMALS, |side| side.decimals));
+    let labels = Labels::of(chain, from.into_iter().chain(to).map(|side| side.asset)).await;
+    let name = |side: Option<Program>| side.map_or("POINT".into(), |side| labels.name(side.asset));
+    let quote = Quote { give: show(from, give), get: show(to, get) };
+    context
+        .format
+        .print(&quote, |Quote { give, get }| format!("{give} {} gets {get} {}", name(from), name(to)))
+}
+
+pub(crate) async fn run(context: &Context, chain: &ChainClient, command: ExchangeCommand) -> Outcome {
+    match command {
+        ExchangeCommand::Quote { from, to, points } => quote(context, chain, [from, to], &points).await,
+        ExchangeCommand::Rate { price, valid, acting } => {
+            let merchant = acting.merchant(chain).await?;
+            let price = parse_amount(&price, PRICE_DECIMALS)?;
+            let act = Act::SetRate {
+                merchant,
+                price,
+                valid_for_ms: valid.as_millis().try_into().unwrap_or(u64::MAX),
+            };
+            execute(context, chain, act.body(), &acting.execute).await?;
+            if let Some(next) = chain
+                .rate(&merchant)
+                .await
+                .ok()
+                .flatten()
+                .and_then(|rate| rate.next)
+                .filter(|next| next.price == price)
+            {
+                context.confirm(format!("note: the new rate applies from {}", time(next.from_ms)));
+            }
+            Ok(())
+        }
+        ExchangeCommand::Mode { mode, acting } => {
+            let mode = if matches!(mode, Mode::Settled) { FeeMode::Settled } else { FeeMode::Spread };
+            let act = Act::SetMode { merchant: acting.merchant(chain).await?, mode };
+            execute(context, chain, act.body(), &acting.execute).await
+        }
+        ExchangeCommand::Sell { merchant, trade } => trade.run(context, chain, merchant, Trade::Sell).await,
+        ExchangeCommand::Buy { merchant, trade } => trade.run(context, chain, merchant, Trade::Buy).await,
+        ExchangeCommand::Convert { from, to, trade } => {
+            let to = to.program(chain).await?.merchant;
+            trade.run(context, chain, from, |from| Trade::Convert { from, to }).await
+        }
+    }
+}

@@ -1,0 +1,198 @@
+//! `wmall member`: the council's members, and merchants' staff.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand, ValueEnum};
+use serde_json::json;
+use wmall_chain_runtime::members::{Act, Member, Right, Role, Staff, Status};
+use wmall_client::ChainClient;
+
+use super::merchant::{MerchantOf, fields, name_of, parse_point, point};
+use crate::cmd::chain::account::Recipient;
+use crate::cmd::chain::amount::{parse_amount, show_amount};
+use crate::cmd::chain::council::propose;
+use crate::cmd::chain::transaction::{ExecuteArgs, execute};
+use crate::cmd::context::Context;
+use crate::exit::{Failure, Outcome};
+use crate::output::{Listing, printable, table};
+
+#[derive(Debug, Clone, Copy, ValueEnum)]
+pub(crate) enum RoleArg {
+    Merchant,
+    Gateway,
+    #[value(alias = "market_maker")]
+    MarketMaker,
+    Broker,
+    Arbiter,
+    Holder,
+    Community,
+}
+
+impl From<RoleArg> for Role {
+    fn from(role: RoleArg) -> Self {
+        match role {
+            RoleArg::Merchant => Self::Merchant,
+            RoleArg::Gateway => Self::Gateway,
+            RoleArg::MarketMaker => Self::MarketMaker,
+            RoleArg::Broker => Self::Broker,
+            RoleArg::Arbiter => Self::Arbiter,
+            RoleArg::Holder => Self::Holder,
+            RoleArg::Community => Self::Community,
+        }
+    }
+}
+
+#[derive(Debug, Clone, Copy, ValueEnum)]
+pub(crate) enum RightArg {
+    /// Award, reverse and redeem points, and offer links.
+    Till,
+    /// Post rates, move the deposit and dispute statements.
+    Finance,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct StatusArgs {
+    /// Address of the member, or the symbol of its points.
+    member: MerchantOf,
+    /// File to write the draft decision to.
+    #[arg(long, value_name = "FILE")]
+    out: PathBuf,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum MemberCommand {
+    /// Draft a council decision that admits a member, or replaces its name and roles.
+    Admit {
+        /// Address or id of the member's account.
+        account: Recipient,
+        /// Display name of up to 64 bytes.
+        #[arg(long)]
+        name: String,
+        /// Kind of business. Repeatable.
+        #[arg(long = "role", value_name = "ROLE", required = true)]
+        roles: Vec<RoleArg>,
+        /// POINT that a merchant must deposit to join: one period's expected volume. The chain's minimum also applies.
+        #[arg(long, value_name = "AMOUNT", value_parser = parse_point, default_value = "0")]
+        deposit: u64,
+        /// File to write the draft decision to.
+        #[arg(long, value_name = "FILE")]
+        out: PathBuf,
+    },
+    /// Draft a council decision that stops a member's new business.
+    Suspend(StatusArgs),
+    /// Draft a council decision that ends a suspension.
+    Resume(StatusArgs),
+    /// Draft a council decision that ends a membership, and removes the member's staff.
+    Revoke(StatusArgs),
+    /// List the members, as one validator reports them.
+    Ls,
+    /// Show a member, verified by a proof.
+    Show {
+        /// Address of the member, or the symbol of its points.
+        member: MerchantOf,
+    },
+    /// Manage the keys that act for a merchant.
+    #[command(subcommand)]
+    Staff(StaffCommand),
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum StaffCommand {
+    /// As a merchant, give a right to a key, or change its limit.
+    Set {
+        /// Address or id of the key's account.
+        account: Recipient,
+        /// What the key may do.
+        #[arg(long)]
+        right: RightArg,
+        /// Limit per UTC day: points moved for `till`, and POINT withdrawn for `finance`.
+        #[arg(long, value_name = "AMOUNT")]
+        daily_limit: String,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
+    /// As a merchant, take a key's right away.
+    Rm {
+        /// Address or id of the key's account.
+        account: Recipient,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
+    /// List a merchant's staff, as one validator reports them.
+    Ls {
+        /// Symbol of the merchant's points, or its address.
+        merchant: MerchantOf,
+    },
+}
+
+const COLUMNS: &[&str] = &["id", "name", "roles", "status", "account"];
+
+fn row(member: &Member) -> Vec<String> {
+    let name = printable(&member.name);
+    let roles = Vec::from_iter(member.roles.iter().map(name_of));
+    vec![member.id.to_string(), name, roles.join(","), name_of(member.status), member.account.address()]
+}
+
+pub(crate) async fn run(context: &Context, chain: &ChainClient, command: MemberCommand) -> Outcome {
+    let (args, status) = match command {
+        MemberCommand::Suspend(args) => (args, Status::Suspended),
+        MemberCommand::Resume(args) => (args, Status::Active),
+        MemberCommand::Revoke(args) => (args, Status::Revoked),
+        MemberCommand::Admit { account, name, roles, deposit, out } => {
+            let account = account.checked(chain).await?;
+            let roles = roles.into_iter().map(Role::from).collect();
+            return propose(context, chain, Act::Admit { account, name, roles, deposit }.body(), &out).await;
+        }
+        MemberCommand::Ls => {
+            let fetch =
+                async |from| Ok(chain.query_as("members", json!({ "members": { "from": from } })).await?);
+            return Listing::new(context.format, COLUMNS)
+                .by_id(fetch, |one: &Member| one.id.into(), row)
+                .await;
+        }
+        MemberCommand::Show { member } => {
+            let member = chain.member(&member.account(chain).await?).await?;
+            return context.format.print(&member, |member| fields(COLUMNS.iter().copied().zip(row(member))));
+        }
+        MemberCommand::Staff(command) => return staff(context, chain, command).await,
+    };
+    let act = Act::SetStatus { account: args.member.account(chain).await?, status };
+    propose(context, chain, act.body(), &args.out).await
+}
+
+async fn staff(context: &Context, chain: &ChainClient, command: StaffCommand) -> Outcome {
+    match command {
+        StaffCommand::Set { account, right, daily_limit, execute: args } => {
+            let (right, daily_limit) = match right {
+                RightArg::Finance => (Right::Finance, parse_point(&daily_limit).map_err(Failure::usage)?),
+                RightArg::Till => {
+                    let decimals = chain.points(&args.key()?.account()).await?.decimals;
+                    (Right::Till, parse_amount(&daily_limit, decimals)?)
+                }
+            };
+            let act = Act::Delegate { account: account.checked(chain).await?, right, daily_limit };
+            execute(context, chain, act.body(), &args).await
+        }
+        StaffCommand::Rm { account, execute: args } => {
+            execute(context, chain, Act::Dismiss { account: account.checked(chain).await? }.body(), &args)
+                .await
+        }
+        StaffCommand::Ls { merchant } => {
+            let merchant = merchant.account(chain).await?;
+            let all: Vec<Staff> = chain.query_as("members", json!({ "staff": merchant })).await?;
+            let has_till = all.iter().any(|staff| staff.right == Right::Till);
+            let decimals = if has_till { chain.points(&merchant).await?.decimals } else { 0 };
+            let today = wmall_runtime::clock::now_ms() / 86_400_000;
+            let row = |staff: &Staff| {
+                let show = |units| {
+                    if staff.right == Right::Till { show_amount(units, decimals) } else { point(units) }
+                };
+                let used = if staff.day == today { staff.used } else { 0 };
+                vec![staff.account.address(), name_of(staff.right), show(staff.daily_limit), show(used)]
+            };
+            context.format.print(&all, |all| {
+                table(&["account", "right", "daily limit", "used today"], all.iter().map(row))
+            })
+        }
+    }
+}

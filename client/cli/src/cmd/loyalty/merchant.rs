@@ -1,0 +1,157 @@
+//! Arguments that name a merchant, its member numbers and quantities.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use wmall_chain_api::{KeyFile, MemberSecret};
+use wmall_chain_runtime::point::POINT_DECIMALS;
+use wmall_chain_runtime::points::Program;
+use wmall_client::ChainClient;
+use wmall_ledger::AccountId;
+
+use crate::cmd::chain::account::{AccountOf, id_of, parse_account};
+use crate::cmd::chain::amount::{parse_amount, parse_symbol, show_amount};
+use crate::cmd::chain::transaction::ExecuteArgs;
+use crate::exit::{Failure, Outcome};
+use crate::output::printable;
+
+/// A merchant, given by the symbol of its points, or like any account.
+#[derive(Debug, Clone)]
+pub(crate) enum MerchantOf {
+    Symbol(String),
+    Account(AccountOf),
+}
+
+impl std::str::FromStr for MerchantOf {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        parse_symbol(text).map(Self::Symbol).or_else(|_| parse_account(text).map(Self::Account))
+    }
+}
+
+impl MerchantOf {
+    pub(crate) async fn account(&self, chain: &ChainClient) -> Outcome<AccountId> {
+        match self {
+            Self::Symbol(symbol) => Ok(chain.merchant_by_symbol(symbol).await?),
+            Self::Account(account) => id_of(account.clone()),
+        }
+    }
+
+    pub(crate) async fn program(&self, chain: &ChainClient) -> Outcome<Program> {
+        Ok(chain.points(&self.account(chain).await?).await?)
+    }
+}
+
+/// Returns the named merchant, or else the key's own account.
+pub(crate) async fn merchant_of(
+    chain: &ChainClient,
+    named: Option<&MerchantOf>,
+    key: Option<&KeyFile>,
+) -> Outcome<AccountId> {
+    match (named, key) {
+        (Some(named), _) => named.account(chain).await,
+        (None, Some(key)) => Ok(key.account()),
+        (None, None) => {
+            Err(Failure::usage("no merchant is given").hint("add --merchant, or the merchant's --key"))
+        }
+    }
+}
+
+/// Like [`merchant_of`], and returns the merchant's points.
+pub(crate) async fn program_of(
+    chain: &ChainClient,
+    named: Option<&MerchantOf>,
+    key: Option<&KeyFile>,
+) -> Outcome<Program> {
+    chain.points(&merchant_of(chain, named, key).await?).await.map_err(|error| match Failure::from(error) {
+        failure if failure.code() == "not_found" => {
+            failure.hint("staff and customers name the merchant with --merchant; a merchant starts with `wmall points create`")
+        }
+        failure => failure,
+    })
+}
+
+/// The options of a command that a merchant or its staff signs.
+#[derive(Debug, Args)]
+pub(crate) struct Acting {
+    /// Symbol of the merchant's points, or its address. [default: the account of --key]
+    #[arg(long, env = "WMALL_MERCHANT")]
+    merchant: Option<MerchantOf>,
+    #[command(flatten)]
+    pub(crate) execute: ExecuteArgs,
+}
+
+impl Acting {
+    pub(crate) fn key(&self) -> Outcome<KeyFile> {
+        self.execute.key()
+    }
+
+    pub(crate) async fn merchant(&self, chain: &ChainClient) -> Outcome<AccountId> {
+        merchant_of(chain, self.merchant.as_ref(), Some(&self.key()?)).await
+    }
+
+    pub(crate) async fn program(&self, chain: &ChainClient) -> Outcome<Program> {
+        program_of(chain, self.merchant.as_ref(), Some(&self.key()?)).await
+    }
+}
+
+/// The option that gives a staff key the secret for member numbers.
+#[derive(Debug, Args)]
+pub(crate) struct SecretArgs {
+    /// File from `wmall points secret`. [default: derived from --key, which must then be the merchant's]
+    #[arg(long, value_name = "FILE", env = "WMALL_MEMBER_SECRET")]
+    member_secret: Option<PathBuf>,
+}
+
+impl SecretArgs {
+    /// Returns the secret, if it is the one that the merchant's points were created with.
+    pub(crate) fn checked(&self, program: &Program, key: Option<&KeyFile>) -> Outcome<MemberSecret> {
+        let saved = self.member_secret.as_deref().map(MemberSecret::load).transpose();
+        let secret = saved
+            .map_err(|e| Failure::local("cannot load the member secret", &e))?
+            .or(key.map(MemberSecret::of));
+        secret.filter(|secret| secret.fingerprint() == program.fingerprint).ok_or_else(|| {
+            let why = match &self.member_secret {
+                Some(file) => format!("{} is not this merchant's member secret", file.display()),
+                None => "member numbers need the merchant's key or its member secret".into(),
+            };
+            Failure::check("wrong_secret", why).hint(
+                "the merchant saves the secret with `wmall points secret`; pass it with --member-secret",
+            )
+        })
+    }
+}
+
+pub(crate) fn parse_member(text: &str) -> Result<String, String> {
+    Ok(wmall_till::member_number(text)?.ok_or("this stands for no member")?.into())
+}
+
+/// Parses an amount of POINT.
+pub(crate) fn parse_point(text: &str) -> Result<u64, String> {
+    parse_amount(text, POINT_DECIMALS).map_err(|failure| failure.reason().into())
+}
+
+/// Parses a percentage below 100 into basis points.
+pub(crate) fn parse_percent(text: &str) -> Result<u16, String> {
+    let bps = parse_amount(text.trim_end_matches('%'), 2).ok().filter(|bps| *bps < 10_000);
+    bps.map(|bps| bps as u16)
+        .ok_or_else(|| "write a percentage below 100 with at most two decimals, such as 0.5".into())
+}
+
+/// Formats units of POINT.
+pub(crate) fn point(units: impl Into<i128>) -> String {
+    let units = units.into();
+    let sign = if units < 0 { "-" } else { "" };
+    format!("{sign}{}", show_amount(units.unsigned_abs().try_into().unwrap_or(u64::MAX), POINT_DECIMALS))
+}
+
+/// Returns the JSON name of an enum's variant.
+pub(crate) fn name_of(variant: impl serde::Serialize) -> String {
+    serde_json::json!(variant).as_str().unwrap_or_default().into()
+}
+
+/// Formats one value per line, each after its name.
+pub(crate) fn fields<'a>(all: impl IntoIterator<Item = (&'a str, String)>) -> String {
+    all.into_iter().map(|(name, value)| format!("{name:<12}{}\n", printable(&value))).collect()
+}

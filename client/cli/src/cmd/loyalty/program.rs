@@ -1,0 +1,229 @@
+//! `wmall points`: defines the subcommands, and creates and shows merchants' points.
+
+use std::path::PathBuf;
+
+use clap::Subcommand;
+use futures_util::{StreamExt, TryStreamExt, stream};
+use schemars::JsonSchema;
+use serde::Serialize;
+use serde_json::json;
+use wmall_chain_api::MemberSecret;
+use wmall_chain_runtime::exchange::{FeeMode, PRICE_DECIMALS, Posted};
+use wmall_chain_runtime::explain;
+use wmall_chain_runtime::points::{Act, MAX_POINTS_DECIMALS, Program};
+use wmall_chain_runtime::settlement::obstacle;
+use wmall_client::ChainClient;
+use wmall_ledger::AccountId;
+
+use super::customers::{self, CustomerCommand};
+use super::merchant::{MerchantOf, fields, name_of, point};
+use super::till::{self, ConnectorCommand, ImportArgs};
+use crate::cmd::chain::account::{SignArgs, load};
+use crate::cmd::chain::amount::{parse_symbol, show_amount};
+use crate::cmd::chain::transaction::{ExecuteArgs, execute};
+use crate::cmd::context::Context;
+use crate::exit::{Failure, Outcome};
+use crate::output::{Listing, time};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum PointsCommand {
+    /// As a merchant, create your points.
+    Create {
+        /// Unique symbol: 2 to 12 letters and digits, starting with a letter.
+        #[arg(value_parser = parse_symbol)]
+        symbol: String,
+        /// Display name of up to 32 bytes. [default: the symbol]
+        #[arg(long)]
+        name: Option<String>,
+        /// Number of decimal places.
+        #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u8).range(..=i64::from(MAX_POINTS_DECIMALS)))]
+        decimals: u8,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
+    /// List all merchants' points with their rates.
+    Ls,
+    /// Show a merchant's points, rate and deposit, verified by proofs.
+    Show {
+        /// Symbol of the merchant's points, or its address.
+        merchant: MerchantOf,
+    },
+    #[command(flatten)]
+    Customer(CustomerCommand),
+    /// Award and reverse points for the sales in a till's CSV export.
+    ///
+    /// The whole file is checked before anything is sent. Each reference counts once, so after a failure, run the
+    /// same command again.
+    Import(ImportArgs),
+    /// Award and reverse points for sales that arrive by webhook.
+    #[command(subcommand)]
+    Connector(ConnectorCommand),
+    /// Save the secret that hashes a merchant's member numbers, for its staff.
+    Secret {
+        #[command(flatten)]
+        sign: SignArgs,
+        /// New file to write the secret to.
+        #[arg(short = 'O', long, value_name = "FILE")]
+        out: PathBuf,
+    },
+}
+
+/// A price in POINT per point.
+#[derive(Serialize, JsonSchema)]
+struct ShownRate {
+    price: String,
+    from_ms: u64,
+    until_ms: u64,
+}
+
+impl From<Posted> for ShownRate {
+    fn from(Posted { price, from_ms, until_ms }: Posted) -> Self {
+        let price = show_amount(price, PRICE_DECIMALS).trim_end_matches('0').trim_end_matches('.').into();
+        Self { price, from_ms, until_ms }
+    }
+}
+
+/// A merchant's points. Quantities are decimal strings with the decimals of the points, or of POINT.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "MerchantPoints")]
+pub(crate) struct Shown {
+    symbol: String,
+    asset: u32,
+    merchant: AccountId,
+    name: String,
+    decimals: u8,
+    supply: String,
+    /// The points under member numbers.
+    held: String,
+    /// The debts of all customers.
+    debt: String,
+    rate: Option<ShownRate>,
+    is_stale: bool,
+    /// A change of the rate that is not in force yet.
+    next_rate: Option<ShownRate>,
+    mode: Option<FeeMode>,
+    deposit: Option<String>,
+    required: Option<String>,
+    /// The part of the deposit that can be withdrawn.
+    excess: Option<String>,
+    /// The time by which a shortfall must be covered.
+    cover_by_ms: Option<u64>,
+    /// Why the merchant cannot award points, if it cannot.
+    blocked: Option<String>,
+}
+
+impl Shown {
+    async fn of(
+        chain: &ChainClient,
+        Program { merchant, asset, decimals, held, debt, .. }: Program,
+    ) -> Outcome<Self> {
+        let (member, info, rate) =
+            tokio::try_join!(chain.member(&merchant), chain.asset(asset), chain.rate(&merchant))?;
+        let deposit = chain.deposit(&member).await?;
+        let now = wmall_runtime::clock::now_ms();
+        let deposit = deposit.as_ref();
+        let rate = rate.as_ref();
+        let blocked = obstacle(&member, deposit, now).map(explain);
+        Ok(Self {
+            symbol: info.terms.map(|terms| terms.symbol).unwrap_or_default(),
+            asset: asset.0,
+            merchant,
+            name: member.name,
+            decimals,
+            supply: show_amount(info.asset.supply, decimals),
+            held: show_amount(held, decimals),
+            debt: show_amount(debt, decimals),
+            rate: rate.map(|rate| rate.at(now).into()),
+            is_stale: blocked.is_none() && rate.is_some_and(|rate| rate.at(now).until_ms <= now),
+            next_rate: rate.and_then(|rate| rate.next).filter(|next| next.from_ms > now).map(Into::into),
+            mode: rate.map(|rate| rate.mode),
+            deposit: deposit.map(|deposit| point(deposit.open.closing)),
+            required: deposit.map(|deposit| point(deposit.required)),
+            excess: deposit.map(|deposit| point(deposit.excess())),
+            cover_by_ms: deposit.and_then(|deposit| deposit.cover_by_ms),
+            blocked,
+        })
+    }
+
+    fn row(&self) -> Vec<String> {
+        let rate = self
+            .rate
+            .as_ref()
+            .map_or("-".into(), |rate| rate.price.clone() + if self.is_stale { " (stale)" } else { "" });
+        let mode = self.mode.map_or("-".into(), name_of);
+        let awards = if self.blocked.is_some() { "blocked" } else { "yes" };
+        vec![self.symbol.clone(), self.name.clone(), rate, mode, self.supply.clone(), awards.into()]
+    }
+
+    fn describe(&self) -> String {
+        let expiry = if self.is_stale { "stale since" } else { "valid until" };
+        let of_point = |amount: &Option<String>| amount.as_ref().map(|amount| format!("{amount} POINT"));
+        let all = [
+            ("symbol", Some(self.symbol.clone())),
+            ("merchant", Some(format!("{}, {}", self.name, self.merchant.address()))),
+            ("supply", Some(format!("{}, of which {} under member numbers", self.supply, self.held))),
+            ("debts", Some(self.debt.clone())),
+            (
+                "rate",
+                Some(self.rate.as_ref().map_or("none".into(), |rate| {
+                    format!("{} POINT, {expiry} {}", rate.price, time(rate.until_ms))
+                })),
+            ),
+            (
+                "next rate",
+                self.next_rate
+                    .as_ref()
+                    .map(|rate| format!("{} POINT from {}", rate.price, time(rate.from_ms))),
+            ),
+            ("fee mode", self.mode.map(name_of)),
+            ("deposit", of_point(&self.deposit)),
+            ("required", of_point(&self.required)),
+            ("excess", of_point(&self.excess)),
+            ("shortfall", self.cover_by_ms.map(|by| format!("must be covered by {}", time(by)))),
+            ("no awards", self.blocked.clone()),
+        ];
+        fields(all.into_iter().filter_map(|(name, value)| Some((name, value?))))
+    }
+}
+
+async fn list(context: &Context, chain: &ChainClient) -> Outcome {
+    let fetch = async |from| {
+        let page: Vec<Program> = chain.query_as("points", json!({ "programs": { "from": from } })).await?;
+        stream::iter(page).map(|program| Shown::of(chain, program)).buffered(4).try_collect().await
+    };
+    let columns = &["symbol", "merchant", "rate", "fee mode", "supply", "awards"];
+    Listing::new(context.format, columns).by_id(fetch, |shown: &Shown| shown.asset.into(), Shown::row).await
+}
+
+pub(crate) async fn run(context: &Context, command: PointsCommand) -> Outcome {
+    match command {
+        PointsCommand::Create { symbol, name, decimals, execute: args } => {
+            let name = name.unwrap_or_else(|| symbol.clone());
+            let fingerprint = MemberSecret::of(&args.key()?).fingerprint();
+            execute(
+                context,
+                &context.chain()?,
+                Act::Create { symbol, name, decimals, fingerprint }.body(),
+                &args,
+            )
+            .await
+        }
+        PointsCommand::Ls => list(context, &context.chain()?).await,
+        PointsCommand::Show { merchant } => {
+            let chain = context.chain()?;
+            context.format.print(&Shown::of(&chain, merchant.program(&chain).await?).await?, Shown::describe)
+        }
+        PointsCommand::Customer(command) => customers::run(context, &context.chain()?, command).await,
+        PointsCommand::Import(args) => till::import(context, args).await,
+        PointsCommand::Connector(ConnectorCommand::Run(args)) => till::connect(context, args).await,
+        PointsCommand::Secret { sign, out } => {
+            let key = load(&sign.key)?;
+            let chain = context.chain()?;
+            // Any other key would give a secret that fits no member numbers.
+            chain.points(&key.account()).await?;
+            MemberSecret::of(&key).save(&out).map_err(|e| Failure::local("cannot save the secret", &e))?;
+            context.confirm(format!("created {}", out.display()));
+            Ok(())
+        }
+    }
+}

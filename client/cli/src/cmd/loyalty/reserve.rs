@@ -1,0 +1,183 @@
+//! `wmall reserve`: creates POINT, mints and withdraws it, and shows its backing.
+
+use std::path::PathBuf;
+
+use clap::builder::NonEmptyStringValueParser;
+use clap::{Args, Subcommand};
+use serde_json::json;
+use wmall_chain_runtime::reserve::{Act, Backing, Gateway, Valued, Withdrawal};
+use wmall_client::{ChainClient, Trade};
+
+use super::exchange::TradeArgs;
+use super::merchant::{MerchantOf, fields, parse_percent, parse_point, point};
+use crate::cmd::chain::account::{AccountOf, Recipient, id_of, parse_account};
+use crate::cmd::chain::amount::{Labels, parse_symbol, show_amount};
+use crate::cmd::chain::council::propose;
+use crate::cmd::chain::transaction::{ExecuteArgs, execute};
+use crate::cmd::context::Context;
+use crate::exit::Outcome;
+use crate::output::{Listing, table, time};
+
+/// The options of a deposit or a withdrawal of money.
+#[derive(Debug, Args)]
+pub(crate) struct MoneyArgs {
+    /// Amount of POINT, such as 12.50.
+    #[arg(long, value_parser = parse_point)]
+    amount: u64,
+    /// Your own id for the payment. It counts once, so running the command again is safe.
+    #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
+    reference: String,
+    #[command(flatten)]
+    execute: ExecuteArgs,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum ReserveCommand {
+    /// Show the supply of POINT and its backing, as one validator reports them.
+    Show,
+    /// Draft a council decision that creates POINT.
+    Open {
+        /// Symbol of the asset, in case another asset has taken POINT.
+        #[arg(long, default_value = "POINT", value_parser = parse_symbol)]
+        symbol: String,
+        /// File to write the draft decision to.
+        #[arg(long, value_name = "FILE")]
+        out: PathBuf,
+    },
+    /// Draft a council decision that accepts a merchant's points in the basket, or changes their terms.
+    List {
+        /// Symbol of the merchant's points, or its address.
+        merchant: MerchantOf,
+        /// The most POINT that can be outstanding against these points.
+        #[arg(long, value_name = "AMOUNT", value_parser = parse_point)]
+        ceiling: u64,
+        /// The share of their value that a deposit does not mint, in percent.
+        #[arg(long, value_name = "PERCENT", value_parser = parse_percent)]
+        haircut: u16,
+        /// File to write the draft decision to.
+        #[arg(long, value_name = "FILE")]
+        out: PathBuf,
+    },
+    /// As a gateway, mint POINT for money that you have received.
+    Attest {
+        /// Address or id of the account that has paid.
+        account: Recipient,
+        #[command(flatten)]
+        money: MoneyArgs,
+    },
+    /// Ask a gateway for money. The amount and a fee are held until it pays, declines or misses the deadline.
+    Withdraw {
+        /// Address of the gateway; `wmall reserve show` lists them.
+        #[arg(value_parser = parse_account)]
+        gateway: AccountOf,
+        #[command(flatten)]
+        money: MoneyArgs,
+    },
+    /// List a gateway's open withdrawals, as one validator reports them.
+    Withdrawals {
+        /// Address or key file of the gateway.
+        #[arg(value_parser = parse_account)]
+        gateway: AccountOf,
+    },
+    /// As a gateway, burn the POINT of a withdrawal. Send the money once this has succeeded.
+    Pay {
+        /// Id of the withdrawal.
+        withdrawal: u64,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
+    /// As a gateway, return the POINT of a withdrawal to its holder.
+    Decline {
+        /// Id of the withdrawal.
+        withdrawal: u64,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
+    /// Deposit points in the basket, for new POINT.
+    Mint {
+        /// Symbol of the merchant's points, or its address.
+        merchant: MerchantOf,
+        #[command(flatten)]
+        trade: TradeArgs,
+    },
+    /// Take points out of the basket, for POINT at their full value.
+    Redeem {
+        /// Symbol of the merchant's points, or its address.
+        merchant: MerchantOf,
+        #[command(flatten)]
+        trade: TradeArgs,
+    },
+}
+
+fn describe(backing: &Backing, labels: &Labels) -> String {
+    let gateway =
+        |gateway: &Gateway| vec![gateway.account.address(), point(gateway.attested), point(gateway.pending)];
+    let holding = |Valued { listing, value }: &Valued| {
+        let haircut = show_amount(listing.haircut_bps.into(), 2);
+        let state = if *value < listing.minted { "underbacked" } else { "covered" };
+        vec![
+            labels.show(listing.asset, listing.points),
+            point(*value),
+            point(listing.minted),
+            point(listing.ceiling),
+            format!("{haircut}%"),
+            state.into(),
+        ]
+    };
+    let totals = [("supply", backing.supply), ("money", backing.money), ("basket", backing.minted)];
+    format!(
+        "{}\n{}\n\n{}",
+        fields(totals.map(|(name, units)| (name, format!("{} POINT", point(units))))),
+        table(&["gateway", "attested", "being withdrawn"], backing.gateways.iter().map(gateway)),
+        table(
+            &["in the basket", "value", "minted", "ceiling", "haircut", "state"],
+            backing.basket.iter().map(holding)
+        ),
+    )
+}
+
+async fn withdrawals(context: &Context, chain: &ChainClient, gateway: AccountOf) -> Outcome {
+    let gateway = chain.member(&id_of(gateway)?).await?.account;
+    let fetch = async |from| {
+        Ok(chain.query_as("reserve", json!({ "withdrawals": { "gateway": gateway, "from": from } })).await?)
+    };
+    let row = |Withdrawal { id, units, fee, until_ms, reference, holder }: &Withdrawal| {
+        let reference = reference.escape_debug().to_string();
+        vec![id.to_string(), point(*units), point(*fee), time(*until_ms), reference, holder.address()]
+    };
+    let columns = &["id", "amount", "fee", "deadline", "reference", "holder"];
+    Listing::new(context.format, columns).by_id(fetch, |open: &Withdrawal| open.id, row).await
+}
+
+pub(crate) async fn run(context: &Context, chain: &ChainClient, command: ReserveCommand) -> Outcome {
+    let (act, args) = match command {
+        ReserveCommand::Show => {
+            let backing = chain.backing().await?;
+            let labels = Labels::of(chain, backing.basket.iter().map(|held| held.listing.asset)).await;
+            return context.format.print(&backing, |backing| describe(backing, &labels));
+        }
+        ReserveCommand::Open { symbol, out } => {
+            return propose(context, chain, Act::Open { symbol }.body(), &out).await;
+        }
+        ReserveCommand::List { merchant, ceiling, haircut, out } => {
+            let act = Act::List { merchant: merchant.account(chain).await?, ceiling, haircut_bps: haircut };
+            return propose(context, chain, act.body(), &out).await;
+        }
+        ReserveCommand::Withdrawals { gateway } => return withdrawals(context, chain, gateway).await,
+        ReserveCommand::Attest { account, money: MoneyArgs { amount, reference, execute } } => {
+            (Act::Attest { to: account.checked(chain).await?, units: amount, reference }, execute)
+        }
+        ReserveCommand::Withdraw { gateway, money: MoneyArgs { amount, reference, execute } } => {
+            (Act::Withdraw { gateway: id_of(gateway)?, units: amount, reference }, execute)
+        }
+        ReserveCommand::Pay { withdrawal, execute } => (Act::Pay { withdrawal }, execute),
+        ReserveCommand::Decline { withdrawal, execute } => (Act::Decline { withdrawal }, execute),
+        ReserveCommand::Mint { merchant, trade } => {
+            return trade.run(context, chain, merchant, Trade::Mint).await;
+        }
+        ReserveCommand::Redeem { merchant, trade } => {
+            return trade.run(context, chain, merchant, Trade::Redeem).await;
+        }
+    };
+    execute(context, chain, act.body(), &args).await
+}

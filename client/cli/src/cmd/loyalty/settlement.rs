@@ -1,0 +1,275 @@
+//! `wmall settlement`: moves a merchant's deposit, and shows, exports and disputes its statements.
+
+use std::path::{Path, PathBuf};
+
+use clap::{Args, Subcommand};
+use serde_json::{Value, json};
+use wmall_chain_api::GenesisFiles;
+use wmall_chain_runtime::members::Member;
+use wmall_chain_runtime::settlement::{Act, Deposit, Line, Statement};
+use wmall_client::{ChainClient, StatementProof};
+use wmall_ledger::{decode, encode};
+
+use super::merchant::{Acting, MerchantOf, parse_point};
+use super::statement::Shown;
+use crate::cmd::chain::transaction::{ExecuteArgs, execute};
+use crate::cmd::context::Context;
+use crate::cmd::files::{read, replace};
+use crate::exit::{Failure, Outcome};
+use crate::output::{Listing, table, time};
+
+/// The first bytes of a proof file.
+const PROOF: &[u8] = b"wmall statement proof 1\n";
+
+#[derive(Debug, Args)]
+pub(crate) struct MoveArgs {
+    /// Amount of POINT, such as 12.50.
+    #[arg(long, value_parser = parse_point)]
+    amount: u64,
+    /// Your own id for the payment. It counts once, so running the command again is safe.
+    #[arg(long, value_name = "TEXT")]
+    reference: Option<String>,
+    #[command(flatten)]
+    acting: Acting,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum SettlementCommand {
+    /// Pay POINT from your account into the merchant's deposit. The first payment starts its first period.
+    Deposit(MoveArgs),
+    /// Pay POINT from the excess of the deposit to the merchant's account.
+    Withdraw(MoveArgs),
+    /// List a merchant's statements, as one validator reports them.
+    Ls {
+        /// Symbol of the merchant's points, or its address.
+        merchant: MerchantOf,
+    },
+    /// Show a statement, verified by a proof.
+    Show {
+        /// Symbol of the merchant's points, or its address.
+        merchant: MerchantOf,
+        /// Number of the period. [default: the open one]
+        #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+        period: Option<u32>,
+    },
+    /// Save a closed statement as CSV or JSON, and its proof in FILE.proof.
+    Export {
+        /// Symbol of the merchant's points, or its address.
+        merchant: MerchantOf,
+        /// Number of the period. [default: the last closed one]
+        #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+        period: Option<u32>,
+        /// File to write. Its name ends in .csv or .json.
+        #[arg(short = 'O', long, value_name = "FILE")]
+        out: PathBuf,
+    },
+    /// Check an exported statement against its proof, offline.
+    Verify {
+        /// File that `settlement export` wrote. FILE.proof must be next to it.
+        file: PathBuf,
+        /// Genesis directory of the chain. [default: `genesis` in the client configuration]
+        #[arg(long)]
+        genesis: Option<PathBuf>,
+    },
+    /// As a merchant, object to a closed statement. Its payment then waits for an arbiter.
+    Dispute {
+        /// Number of the period.
+        #[arg(long, value_name = "N")]
+        period: u32,
+        /// The objection, in up to 256 bytes. It is public.
+        #[arg(long, value_name = "TEXT")]
+        reason: String,
+        #[command(flatten)]
+        acting: Acting,
+    },
+    /// List up to 256 statements that wait for an arbiter.
+    Disputes,
+    /// As an arbiter, decide a dispute. The statement is then paid.
+    Rule {
+        /// Symbol of the merchant's points, or its address.
+        merchant: MerchantOf,
+        /// Number of the period.
+        #[arg(long, value_name = "N")]
+        period: u32,
+        /// The part of the statement's fee to return to the deposit, in POINT; 0 rejects the objection.
+        #[arg(long, value_name = "AMOUNT", value_parser = parse_point)]
+        refund: u64,
+        /// The explanation, in up to 256 bytes. It is public.
+        #[arg(long, value_name = "TEXT")]
+        reason: String,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
+}
+
+async fn joined(chain: &ChainClient, merchant: &MerchantOf) -> Outcome<(Member, Deposit)> {
+    let member = chain.member(&merchant.account(chain).await?).await?;
+    let missing = || {
+        Failure::check("not_found", "the merchant has no statements")
+            .hint("it joins with `wmall settlement deposit`")
+    };
+    let deposit = chain.deposit(&member).await?.ok_or_else(missing)?;
+    Ok((member, deposit))
+}
+
+async fn list(context: &Context, chain: &ChainClient, merchant: &MerchantOf) -> Outcome {
+    let (member, deposit) = joined(chain, merchant).await?;
+    let mut listing = Listing::new(context.format, Shown::COLUMNS);
+    let mut from = 1;
+    while from < deposit.open.number {
+        let query = json!({ "statements": { "merchant": member.account, "from": from } });
+        let mut page: Vec<Statement> = chain.query_as("settlement", query).await?;
+        page.retain(|statement| (from..deposit.open.number).contains(&statement.period.number));
+        listing.page(&Vec::from_iter(page.iter().map(Shown::from)), Shown::row)?;
+        from = page.last().map_or(u32::MAX, |last| last.period.number + 1);
+    }
+    listing.page(&[Shown::from(&deposit.open)], Shown::row)?;
+    listing.end()
+}
+
+fn proof_path(file: &Path) -> PathBuf {
+    file.with_added_extension("proof")
+}
+
+/// Renders a statement in the format that the file's name calls for.
+fn render(file: &Path, shown: &Shown) -> Outcome<Vec<u8>> {
+    let rendered = match file.extension().unwrap_or_default().to_ascii_lowercase().to_str() {
+        Some("csv") => shown.csv(),
+        Some("json") => {
+            serde_json::to_string_pretty(shown).map(|text| (text + "\n").into_bytes()).map_err(Into::into)
+        }
+        _ => {
+            return Err(Failure::usage(format!("the name {} does not end in .csv or .json", file.display())));
+        }
+    };
+    rendered.map_err(|e| Failure::local("cannot format the statement", &e))
+}
+
+async fn export(
+    context: &Context,
+    chain: &ChainClient,
+    merchant: &MerchantOf,
+    period: Option<u32>,
+    out: &Path,
+) -> Outcome {
+    let (member, Deposit { open, .. }) = joined(chain, merchant).await?;
+    let period = period.unwrap_or(open.number.saturating_sub(1).max(1));
+    if period >= open.number {
+        let hint = format!(
+            "period {} closes at {}; `wmall settlement show` shows it now",
+            open.number,
+            time(open.until_ms)
+        );
+        return Err(Failure::check("not_found", format!("statement {period} is not closed yet")).hint(hint));
+    }
+    let proof = chain.statement_proof(&member, period).await?;
+    let content = render(out, &Shown::from(&proof.verify(chain.genesis())?.0))?;
+    if out.is_file() && !proof_path(out).exists() {
+        return Err(Failure::usage(format!(
+            "{} exists and is not an export, so it was not overwritten",
+            out.display()
+        )));
+    }
+    replace(&proof_path(out), &[PROOF, &encode(&proof)].concat())?;
+    replace(out, &content)?;
+    context.confirm(format!(
+        "saved statement {period} in {}, and its proof in {}",
+        out.display(),
+        proof_path(out).display()
+    ));
+    Ok(())
+}
+
+fn verify(context: &Context, file: &Path, genesis: Option<PathBuf>) -> Outcome {
+    let genesis = match genesis {
+        Some(directory) => {
+            GenesisFiles::new(&directory).load().map_err(|e| Failure::bad_config(&directory, &e))?
+        }
+        None => context
+            .chain()
+            .map_err(|failure| failure.hint("name the genesis with --genesis"))?
+            .genesis()
+            .clone(),
+    };
+    let corrupt = |why: String| {
+        Failure::check("corrupt", why).hint("get the original files, or export the statement again")
+    };
+    let proof: Option<StatementProof> =
+        read(&proof_path(file))?.strip_prefix(PROOF).and_then(|bytes| decode(bytes).ok());
+    let proof =
+        proof.ok_or_else(|| corrupt(format!("{} is not a statement's proof", proof_path(file).display())))?;
+    let (statement, height) = proof
+        .verify(&genesis)
+        .map_err(|error| corrupt(format!("the proof is not valid for this chain: {error}")))?;
+    let shown = Shown::from(&statement);
+    let expected = String::from_utf8_lossy(&render(file, &shown)?).trim_start_matches('\u{feff}').to_string();
+    let found = wmall_runtime::text::read(file)
+        .map_err(|e| Failure::local(format!("cannot read {}", file.display()), &e))?;
+    let as_json = |text: &str| serde_json::from_str::<Value>(text).ok();
+    if !found.trim_end().lines().eq(expected.trim_end().lines())
+        && as_json(&found).is_none_or(|found| Some(found) != as_json(&expected))
+    {
+        return Err(corrupt(format!(
+            "{} differs from the statement that its proof contains",
+            file.display()
+        )));
+    }
+    context.confirm(format!("verified: the statement is as of block {height}"));
+    context.format.print(&shown, Shown::describe)
+}
+
+pub(crate) async fn run(context: &Context, command: SettlementCommand) -> Outcome {
+    let chain = match command {
+        SettlementCommand::Verify { file, genesis } => return verify(context, &file, genesis),
+        _ => &context.chain()?,
+    };
+    let (act, args) = match command {
+        SettlementCommand::Verify { .. } => return Ok(()),
+        SettlementCommand::Ls { merchant } => return list(context, chain, &merchant).await,
+        SettlementCommand::Export { merchant, period, out } => {
+            return export(context, chain, &merchant, period, &out).await;
+        }
+        SettlementCommand::Show { merchant, period } => {
+            let (member, Deposit { mut open, .. }) = joined(chain, &merchant).await?;
+            let shown = match period.filter(|period| *period != open.number) {
+                Some(period) => {
+                    Shown::from(&chain.statement_proof(&member, period).await?.verify(chain.genesis())?.0)
+                }
+                None => {
+                    // Only the merchant may see its shop's lines before the period closes.
+                    let sales =
+                        chain.query_as::<Vec<Line>>("settlement", json!({ "sales": member.account })).await;
+                    open.lines.extend(sales.unwrap_or_default());
+                    Shown::from(&open)
+                }
+            };
+            return context.format.print(&shown, Shown::describe);
+        }
+        SettlementCommand::Disputes => {
+            let open: Vec<Statement> = chain.query_as("settlement", json!("disputes")).await?;
+            let row = |(shown, statement): (&Shown, &Statement)| {
+                [shown.row(), vec![statement.period.merchant.address()]].concat()
+            };
+            return context.format.print(&Vec::from_iter(open.iter().map(Shown::from)), |all| {
+                table(&[Shown::COLUMNS, &["account"]].concat(), all.iter().zip(&open).map(row))
+            });
+        }
+        SettlementCommand::Deposit(MoveArgs { amount, reference, acting }) => {
+            let merchant = acting.merchant(chain).await?;
+            let reference = reference.unwrap_or_default();
+            (Act::Deposit { merchant, units: amount, reference }, acting.execute)
+        }
+        SettlementCommand::Withdraw(MoveArgs { amount, reference, acting }) => {
+            let merchant = acting.merchant(chain).await?;
+            let reference = reference.unwrap_or_default();
+            (Act::Withdraw { merchant, units: amount, reference }, acting.execute)
+        }
+        SettlementCommand::Dispute { period, reason, acting } => {
+            (Act::Dispute { merchant: acting.merchant(chain).await?, period, reason }, acting.execute)
+        }
+        SettlementCommand::Rule { merchant, period, refund, reason, execute } => {
+            (Act::Rule { merchant: merchant.account(chain).await?, period, refund, reason }, execute)
+        }
+    };
+    execute(context, chain, act.body(), &args).await
+}

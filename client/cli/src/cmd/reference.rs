@@ -1,0 +1,154 @@
+//! Generates the manual's reference from the definitions of the commands, the modules and the errors.
+
+use std::path::Path;
+
+use schemars::SchemaGenerator;
+use serde_json::Value;
+use wmall_chain_runtime::{Modules, result_codes};
+use wmall_ledger::Runtime;
+use wmall_proto::ErrorCode;
+
+use crate::args::suggest::all_commands;
+use crate::exit::Failure;
+
+/// Turns a doc comment into the text of a table cell, without its links to Rust items.
+fn cell(text: &str) -> String {
+    let unlink = |piece: &str| {
+        piece
+            .strip_prefix('(')
+            .and_then(|rest| rest.split_once(')'))
+            .map_or(piece, |(_, rest)| rest)
+            .to_string()
+    };
+    Vec::from_iter(text.split("`]").map(unlink))
+        .join("`")
+        .replace("[`", "`")
+        .replace('\n', " ")
+        .replace('|', "\\|")
+}
+
+fn table<const N: usize>(columns: [&str; N], rows: impl IntoIterator<Item = [String; N]>) -> String {
+    let rows = String::from_iter(
+        rows.into_iter().map(|row| format!("| {} |\n", row.map(|text| cell(&text)).join(" | "))),
+    );
+    if rows.is_empty() {
+        rows
+    } else {
+        format!("\n| {} |\n|{}\n{rows}", columns.join(" | "), "---|".repeat(N))
+    }
+}
+
+/// Lists the name, the fields and the description of each variant in an enum's schema. A struct has one, without a name.
+fn variants(schema: &Value) -> Vec<[String; 3]> {
+    let keys = |object: &Value| {
+        Vec::from_iter(
+            object["properties"].as_object().into_iter().flatten().map(|(key, _)| format!("`{key}`")),
+        )
+        .join(", ")
+    };
+    let about = |schema: &Value| schema["description"].as_str().unwrap_or_default().to_string();
+    let variant = |one: &Value| match one["properties"].as_object().and_then(|all| all.values().next()) {
+        Some(fields) => [keys(one), keys(fields), about(one)],
+        None => [one["const"].to_string().replace('"', "`"), String::new(), about(one)],
+    };
+    match schema["oneOf"].as_array() {
+        Some(all) => all.iter().map(variant).collect(),
+        None => {
+            Vec::from_iter(schema.get("properties").map(|_| [String::new(), keys(schema), about(schema)]))
+        }
+    }
+}
+
+fn commands() -> String {
+    let root = crate::args::command();
+    let section = |level: usize, name: String, command: &clap::Command| {
+        let help =
+            command.clone().bin_name(&name).mut_args(|arg| arg.hide_env_values(true)).render_long_help();
+        format!("\n{} {name}\n\n```text\n{help}```\n", "#".repeat(level))
+    };
+    let others = all_commands(&root)
+        .into_iter()
+        .map(|(words, command)| section(2 + words.matches(' ').count(), format!("wmall {words}"), command));
+    section(2, "wmall".into(), &root) + &String::from_iter(others)
+}
+
+fn modules() -> String {
+    let mut generator = SchemaGenerator::default();
+    let schemas = wmall_chain_runtime::schemas(&mut generator);
+    let mut all = Vec::from_iter(schemas["modules"].as_object().into_iter().flatten());
+    all.sort_by_key(|(_, module)| module["number"].as_u64());
+    let mut page =
+        String::from("\nNames and fields are those of the JSON. `rpc.discover` returns the full schemas.\n");
+    for (name, module) in all {
+        page += &format!("\n## {name}\n\nModule {}, since protocol {}.\n", module["number"], module["since"]);
+        for kind in ["action", "event", "query"] {
+            let named = module[kind]["$ref"]
+                .as_str()
+                .and_then(|path| generator.definitions().get(path.rsplit('/').next()?));
+            page += &table([kind, "fields", "description"], variants(named.unwrap_or(&module[kind])));
+        }
+    }
+    page
+}
+
+fn parameters() -> String {
+    let rows = Modules.parameters().iter().map(|one| {
+        let (min, max) = one.range;
+        [
+            format!("`{}`", one.name),
+            one.default.to_string(),
+            format!("{min} to {max}"),
+            one.since.to_string(),
+            one.about.into(),
+        ]
+    });
+    "\n`wmall chain council parameters` shows and changes their values.\n".to_string()
+        + &table(["parameter", "default", "range", "since protocol", "meaning"], rows)
+}
+
+fn errors() -> String {
+    let of_store = variants(schemars::schema_for!(ErrorCode).as_value())
+        .into_iter()
+        .map(|[name, _, about]| [name, about]);
+    let of_ledger = result_codes().iter().map(|one| {
+        [
+            one.code.to_string(),
+            format!("`{}`", one.name),
+            format!("`{}`", one.error_code),
+            one.meaning.to_string(),
+            one.hint.into(),
+        ]
+    });
+    let of_store = table(["code", "meaning"], of_store);
+    let of_ledger = table(["result", "name", "code", "cause", "what to try"], of_ledger);
+    format!(
+        "\n## Store\n{of_store}\n## Ledger\n\nA receipt has the result. A JSON error has the `name` and the `code`.\n{of_ledger}"
+    )
+}
+
+pub(super) fn write(directory: &Path) -> Result<(), Failure> {
+    for (title, page) in
+        [("Commands", commands()), ("Modules", modules()), ("Parameters", parameters()), ("Errors", errors())]
+    {
+        let file = directory.join(format!("{}.md", title.to_lowercase()));
+        let written = std::fs::create_dir_all(directory)
+            .and_then(|()| std::fs::write(&file, format!("# {title}\n{page}")));
+        written.map_err(|error| Failure::local(file.display(), &error))?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reference_names_every_entry() {
+        assert!(commands().contains("#### wmall chain key new\n"));
+        assert!(parameters().contains("| `mall.fee_bps` | 200 | 0 to 2000 | 3 |"));
+        for (page, row) in [(modules(), "| `void` | `hold` |"), (errors(), "| 20 | `insufficient_balance` |")]
+        {
+            assert!(page.contains(row) && !page.contains("| null") && !page.contains("`]"), "{page}");
+        }
+    }
+}

@@ -1,9 +1,0 @@
-//! The commands of WMALL: `equity`, `market` and `gov`, and the storage rewards under `node`.
-
-pub(crate) mod equity;
-pub(crate) mod gov;
-pub(crate) mod market;
-mod measurements;
-pub(crate) mod proposals;
-pub(crate) mod storage;
-pub(crate) mod units;

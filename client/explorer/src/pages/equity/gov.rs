@@ -1,0 +1,171 @@
+//! The association: its seats, candidates and election, and the proposals.
+
+use serde_json::json;
+use wmall_chain_runtime::decode_act;
+use wmall_chain_runtime::gov::{Association, Contender, PROPOSAL_PAGE, Proposal, Stage, VotingPower};
+use wmall_chain_runtime::wmall::Electorate;
+use wmall_ledger::show_key;
+use wmall_pages::{Block, Cell, Document};
+use wmall_runtime::clock::now_ms;
+
+use super::shares::start;
+use crate::cells::{self, badge, count, name_of};
+use crate::error::{Result, not_found};
+use crate::http::Params;
+use crate::names::short;
+use crate::site::Visit;
+use crate::words;
+
+/// Returns the links to a wallet's forms, if its account is a member.
+fn forms(visit: &Visit<'_>, all: &[&'static str], query: &str) -> Block {
+    let is_member = visit.viewer.accounts.first().is_some_and(|own| visit.names.members.contains_key(own));
+    visit.forms(if is_member { all } else { &[] }, query)
+}
+
+fn contender(visit: &Visit<'_>, one: &Contender) -> [Cell; 6] {
+    let state = match (one.is_offender, one.is_running) {
+        (true, _) => badge("equivocated", "danger"),
+        _ if one.candidate.as_ref().is_some_and(|candidate| candidate.is_retiring) => {
+            badge("retiring", "warning")
+        }
+        (_, Some(true)) => badge("running", "stable"),
+        (_, Some(false)) => badge("missing", "danger"),
+        (_, None) => badge("not seen yet", "warning"),
+    };
+    let key = show_key(&one.key);
+    [
+        one.candidate
+            .as_ref()
+            .map_or(Cell::new("Not a candidate", json!(null)), |candidate| visit.account(&candidate.member)),
+        Cell::new(short(&key), key).class("id"),
+        Cell::new(if one.has_seat { "yes" } else { "no" }, one.has_seat),
+        state,
+        count(one.votes),
+        one.rank.map_or_else(cells::none, |rank| count(rank.into())),
+    ]
+}
+
+async fn power(visit: &Visit<'_>) -> Result<Vec<Block>> {
+    let member = visit.viewer.accounts.first().filter(|own| visit.names.members.contains_key(own));
+    let Some((member, asset)) = member.zip(visit.names.wmall()) else {
+        return Ok(vec![Block::text(
+            "Admitted members lock WMALL to vote. The weight is the square root of the amount.",
+        )]);
+    };
+    let VotingPower { lock, weight } = visit.query("gov", json!({ "power": member })).await?;
+    let mut facts =
+        vec![("your_weight", count(weight)), ("locked", visit.names.amount_cell(asset, lock.locked))];
+    if lock.unlocking > 0 {
+        facts.extend([
+            ("unlocking", visit.names.amount_cell(asset, lock.unlocking)),
+            ("returns", cells::time(lock.unlock_ms)),
+        ]);
+    }
+    facts.extend((!lock.group.is_empty()).then(|| ("group", cells::words(lock.group))));
+    Ok(vec![Block::Facts(facts), visit.forms(&["lock_wmall"], "")])
+}
+
+pub(crate) async fn association(visit: &Visit<'_>) -> Result<Document> {
+    let all: Association = visit.query("gov", json!("association")).await?;
+    let election = match &all.election {
+        None => vec![Block::text("The council has not handed its powers to the association.")],
+        Some(election) => vec![
+            Block::Facts(vec![
+                ("number", count(election.number.into())),
+                ("voting_ends", cells::time(election.until_ms)),
+                ("next_election", cells::time(election.next_ms)),
+                ("total_weight", count(all.total_weight)),
+            ]),
+            forms(visit, if election.until_ms > now_ms() { &["elect"] } else { &[] }, ""),
+            Block::Links(vec![("proof_file", "/association/proof".into())]),
+        ],
+    };
+    let rows = all.contenders.iter().map(|one| contender(visit, one));
+    let table = Block::table(("contenders", ""), ["member", "node", "seat", "state", "votes", "rank"], rows);
+    let candidacy =
+        forms(visit, if all.since_ms.is_some() { &["stand_for_election", "retire"] } else { &[] }, "");
+    Ok(start("Association")
+        .half("Election", election)
+        .half("Your vote", power(visit).await?)
+        .section("Validators and candidates", [table, candidacy]))
+}
+
+fn stage(proposal: &Proposal) -> Cell {
+    let grade = match proposal.stage {
+        Stage::Executed => "stable",
+        Stage::Voting | Stage::Passed => "warning",
+        Stage::Rejected | Stage::Failed => "danger",
+    };
+    badge(&name_of(proposal.stage), grade)
+}
+
+pub(crate) async fn proposals(visit: &Visit<'_>, query: &Params) -> Result<Document> {
+    let all: Association = visit.query("gov", json!("association")).await?;
+    let before = query.optional::<u64>("before")?.unwrap_or(u64::MAX).min(all.proposals + 1);
+    let from = before.saturating_sub(PROPOSAL_PAGE as u64).max(1);
+    let page: Vec<Proposal> = visit.query("gov", json!({ "proposals": { "from": from } })).await?;
+    let rows = page.iter().rev().filter(|one| one.id < before).map(|one| {
+        let title = cells::words(&one.motion.title).link(format!("/proposals/{}", one.id));
+        [
+            Cell::new(one.id, one.id),
+            title,
+            stage(one),
+            cells::time(one.until_ms),
+            count(one.yes),
+            count(one.no),
+        ]
+    });
+    let table = Block::table(
+        ("proposals", "There are no proposals."),
+        ["id", "title", "stage", "voting_ends", "yes", "no"],
+        rows,
+    );
+    let older = Block::Links(
+        (from > 1).then(|| ("older", format!("/proposals?before={from}"))).into_iter().collect(),
+    );
+    let own = ["propose", "admit_member", "set_status", "list_in_basket", "set_parameter"];
+    let own = all.since_ms.map(|_| forms(visit, &own, ""));
+    Ok(start("Proposals").section("", own.into_iter().chain([table, older])))
+}
+
+pub(crate) async fn proposal(visit: &Visit<'_>, id: u64) -> Result<Document> {
+    let page: Vec<Proposal> = visit.query("gov", json!({ "proposals": { "from": id } })).await?;
+    let one =
+        page.into_iter().find(|one| one.id == id).ok_or_else(|| not_found("there is no such proposal"))?;
+    let (needed, rule) = match one.motion.electorate {
+        Electorate::Seats => ("seats_needed", "This is a protocol matter: it needs two thirds of the seats."),
+        Electorate::Weight => (
+            "quorum",
+            "This is a community proposal: it needs a majority of the voting weight, and the quorum.",
+        ),
+    };
+    let head = [
+        Block::Figures(vec![("yes", count(one.yes)), ("no", count(one.no)), (needed, count(one.needed))]),
+        Block::text(rule),
+        Block::Facts(vec![
+            ("stage", stage(&one)),
+            ("proposer", visit.account(&one.proposer)),
+            ("voting_ends", cells::time(one.until_ms)),
+            ("due", cells::time(one.due_ms)),
+        ]),
+        forms(visit, if one.stage == Stage::Voting { &["vote"] } else { &[] }, &format!("?proposal={id}")),
+        Block::Links(vec![("proof_file", format!("/proposals/{id}/proof"))]),
+    ];
+    let measures = one.motion.measures.iter().map(|measure| {
+        let body = measure.body();
+        let action = decode_act(&body).map(|(_, action)| action).unwrap_or_default();
+        [
+            cells::words(words::action(&visit.names, &body, None)),
+            Cell::new(&action, action.clone()).class("words"),
+        ]
+    });
+    let measures =
+        Block::table(("measures", "This proposal is plain text."), ["measure", "as_signed"], measures);
+    let page = start(format!("Proposal {id}: {}", one.motion.title)).section("", head);
+    let page = if one.motion.text.is_empty() {
+        page
+    } else {
+        page.section("Reasons", one.motion.text.lines().map(Block::text))
+    };
+    Ok(page.section("Measures", [measures]))
+}

@@ -1,0 +1,5 @@
+//! Pages of WMALL, its market and the association.
+
+pub(super) mod gov;
+pub(super) mod market;
+pub(super) mod shares;

@@ -1,0 +1,117 @@
+//! WMALL: its supply and vesting, the network's income, and the caller's dividends and rewards.
+
+use serde_json::json;
+use wmall_chain_runtime::equity::{Allocation, Overview, months_after};
+use wmall_chain_runtime::rewards::{self, Earnings};
+use wmall_chain_runtime::wmall::{ONE_WMALL, WMALL_SUPPLY};
+use wmall_pages::{Block, Cell, Document, Plot, Shape};
+use wmall_runtime::clock::now_ms;
+
+use crate::cells::{self, name_of, point};
+use crate::error::{Result, not_found, sentence};
+use crate::site::Visit;
+
+/// The number of months in the vesting chart.
+const MONTHS: u32 = 120;
+
+/// Starts one of the pages about WMALL.
+pub(crate) fn start(title: impl Into<String>) -> Document {
+    let tabs = [
+        ("Overview", "/equity"),
+        ("Market", "/market"),
+        ("Association", "/association"),
+        ("Proposals", "/proposals"),
+    ];
+    Document::new(title).tabs(tabs.map(|(label, path)| (label, path.into())).into())
+}
+
+fn vesting(visit: &Visit<'_>, equity: &Overview) -> Vec<Block> {
+    let names = &visit.names;
+    let listed_ms = equity.listed_ms.unwrap_or(now_ms());
+    let released = |month| {
+        let at_ms = months_after(listed_ms, month);
+        (at_ms, (Allocation::ALL.iter().map(|one| one.due(listed_ms, at_ms)).sum::<u64>() / ONE_WMALL) as f64)
+    };
+    let span_ms = (listed_ms, months_after(listed_ms, MONTHS));
+    let series = vec![("released", (0..=MONTHS).map(released).collect())];
+    let rows = equity.grants.iter().map(|grant| {
+        [
+            Cell::new(sentence(&name_of(grant.allocation)).trim_end_matches('.'), json!(grant.allocation)),
+            visit.account(&grant.beneficiary),
+            names.amount_cell(equity.asset, grant.allocation.total()),
+            names.amount_cell(equity.asset, grant.released),
+        ]
+    });
+    let unlisted = equity
+        .listed_ms
+        .is_none()
+        .then(|| Block::text("WMALL is not listed yet. The chart assumes a listing today."));
+    let chart =
+        Block::Chart(Plot { key: "vesting", unit: "WMALL".into(), shape: Shape::Steps, span_ms, series });
+    unlisted
+        .into_iter()
+        .chain([
+            chart,
+            Block::table(("allocations", ""), ["allocation", "account", "total", "released"], rows),
+        ])
+        .collect()
+}
+
+async fn earnings(visit: &Visit<'_>) -> Result<Vec<Block>> {
+    let Some(account) = visit.viewer.accounts.first() else {
+        return Ok(vec![Block::text("Sign in to see your dividends and rewards.")]);
+    };
+    let dividends: String =
+        visit.query("equity", json!({ "dividends": { "account": account, "at_ms": now_ms() } })).await?;
+    let earnings: Earnings = visit.query("rewards", json!({ "earnings": account })).await?;
+    Ok(vec![
+        Block::Figures(vec![
+            ("your_dividends", point(dividends.parse::<u64>().unwrap_or(0))),
+            ("your_rewards", point(earnings.claimable)),
+        ]),
+        visit.forms(&["claim_dividends", "claim_rewards"], ""),
+    ])
+}
+
+pub(crate) async fn page(visit: &Visit<'_>) -> Result<Document> {
+    let equity = visit.names.equity.as_ref().ok_or_else(|| not_found("the council has not created WMALL"))?;
+    let wmall = |units| visit.names.amount_cell(equity.asset, units);
+    let rewards: rewards::Overview = visit.query("rewards", json!("overview")).await?;
+    let supply = vec![
+        ("supply", wmall(equity.supply)),
+        ("earning", wmall(equity.earning)),
+        ("burnt", wmall(WMALL_SUPPLY.saturating_sub(equity.supply))),
+    ];
+    let income = vec![
+        ("dividends", point(equity.income.dividends)),
+        ("buyback", point(equity.income.buyback)),
+        ("treasury", point(equity.income.treasury)),
+        ("not_split_yet", point(equity.unsplit)),
+    ];
+    let treasury = vec![
+        ("point_held", point(equity.treasury_point)),
+        ("wmall_held", wmall(equity.treasury_wmall)),
+        ("trade_budget", point(rewards.budget.trade)),
+        ("storage_budget", point(rewards.budget.storage)),
+    ];
+    let periods = rewards.periods.iter().skip(1).take(6).map(|period| {
+        [
+            cells::time(period.until_ms),
+            point(period.fees),
+            point(period.trade_reward),
+            point(period.storage_reward),
+        ]
+    });
+    let periods = Block::table(
+        ("periods", "No period has ended yet."),
+        ["period_end", "fees", "for_trade", "for_storage"],
+        periods,
+    );
+    Ok(start("WMALL")
+        .section("", [Block::Figures(supply), Block::Links(vec![("proof_file", "/equity/proof".into())])])
+        .section("Your earnings", earnings(visit).await?)
+        .half("Income so far", [Block::Facts(income)])
+        .half("Treasury", [Block::Facts(treasury)])
+        .section("Vesting", vesting(visit, equity))
+        .section("Rewards", [periods]))
+}

@@ -1,0 +1,168 @@
+//! A merchant's figures by day: points issued, redeemed and outstanding, and active and returning members.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use wmall_chain_api::{ActivityFilter, ChainApiClient, Direction, Feed};
+use wmall_chain_runtime::points::{Event, Program};
+use wmall_ledger::{AssetId, LedgerEvent, Receipt, decode, encode};
+use wmall_pages::{Block, Plot, Shape, show_time};
+use wmall_runtime::clock::now_ms;
+
+use crate::error::Result;
+use crate::pages::history::DAY_MS;
+use crate::site::Visit;
+
+/// Maximum number of transactions, and of events, from which the charts are computed.
+const MAX_TRANSACTIONS: usize = 10_000;
+const MAX_EVENTS: usize = 400_000;
+
+/// One UTC day. `redeemed` has all burnt units: redemptions, sales for POINT, and refunds.
+#[derive(Debug, Default, PartialEq, Eq)]
+struct Day {
+    issued: u64,
+    redeemed: u64,
+    /// The number of till entries of each customer.
+    customers: BTreeMap<Vec<u8>, u32>,
+}
+
+impl Day {
+    fn add(&mut self, of: AssetId, receipt: &Receipt) {
+        for event in receipt.ledger_events() {
+            match event {
+                LedgerEvent::Issue { asset, units, .. } if asset == of => {
+                    self.issued = self.issued.saturating_add(units)
+                }
+                LedgerEvent::Burn { asset, units, .. } if asset == of => {
+                    self.redeemed = self.redeemed.saturating_add(units)
+                }
+                _ => {}
+            }
+        }
+        for event in Event::of(receipt) {
+            if let Event::Recorded { customer, .. } = event {
+                *self.customers.entry(encode(&customer)).or_default() += 1;
+            }
+        }
+    }
+}
+
+/// Returns each day's number of active members, and of those that had an earlier entry on that day or before.
+fn members(days: &BTreeMap<u64, Day>) -> Vec<(u64, usize, usize)> {
+    let mut seen = BTreeSet::new();
+    let count = |(start, day): (&u64, &Day)| {
+        let returning = day
+            .customers
+            .iter()
+            .filter(|(customer, entries)| !seen.insert((*customer).clone()) || **entries > 1);
+        (*start, day.customers.len(), returning.count())
+    };
+    days.iter().map(count).collect()
+}
+
+/// Returns the blocks of three sections: issued and redeemed, outstanding, and members.
+pub(crate) async fn charts(visit: &Visit<'_>, program: &Program, count: u64) -> Result<[Vec<Block>; 3]> {
+    if visit.status.first_indexed.is_none() {
+        return Ok([(); 3]
+            .map(|()| vec![Block::text("No validator keeps a transaction index, so there is no chart.")]));
+    }
+    let end = (now_ms().max(visit.status.block_time_ms) / DAY_MS + 1) * DAY_MS;
+    let start = end - count * DAY_MS;
+    let asset = program.asset;
+    let scale = 10f64.powi(program.decimals.into());
+    let mut days = BTreeMap::<u64, Day>::new();
+    let mut supply = Vec::new();
+    let mut filter = ActivityFilter::default();
+    let mut read = 0;
+    let mut events = 0;
+    let mut oldest = None;
+    let mut cut = None;
+    loop {
+        let page = visit.rpc.activity(Feed::Supply(asset.0), filter, 100).await?;
+        for entry in page.entries.iter().filter(|entry| entry.time_ms >= start) {
+            let receipt: Receipt = decode(&entry.receipt.0)?;
+            let day = entry.time_ms - entry.time_ms % DAY_MS;
+            if let Some((change, after)) =
+                entry.changes.first().and_then(|change| Some((change, change.balance?)))
+            {
+                // Entries come newest first, so a day's first one has its closing supply.
+                supply.extend(
+                    supply.last().is_none_or(|(last, _)| *last != day).then_some((day, after as f64 / scale)),
+                );
+                oldest = Some(if change.direction == Direction::In {
+                    after.saturating_sub(change.units)
+                } else {
+                    after.saturating_add(change.units)
+                });
+            }
+            days.entry(day).or_default().add(asset, &receipt);
+            (read, events) = (read + 1, events + receipt.events.len());
+        }
+        let last_ms = page.entries.last().map_or(0, |last| last.time_ms);
+        filter.before = page.next.filter(|_| last_ms >= start);
+        if filter.before.is_some() && (read >= MAX_TRANSACTIONS || events >= MAX_EVENTS) {
+            cut = Some(last_ms);
+        }
+        if filter.before.is_none() || cut.is_some() {
+            break;
+        }
+    }
+    let opening = oldest.or(visit.names.assets.get(&asset).map(|asset| asset.supply)).unwrap_or(0);
+    supply.push((cut.map_or(start, |ms| ms - ms % DAY_MS), opening as f64 / scale));
+    supply.reverse();
+    let symbol = visit.names.symbol(asset);
+    let chart = |key, unit: &str, shape, series| {
+        Block::Chart(Plot { key, unit: unit.into(), shape, span_ms: (start, end), series })
+    };
+    let of = |figure: fn(&Day) -> u64| {
+        days.iter().map(|(start, day)| (*start, figure(day) as f64 / scale)).collect()
+    };
+    let (active, returning) = members(&days)
+        .into_iter()
+        .map(|(day, active, back)| ((day, active as f64), (day, back as f64)))
+        .unzip();
+    let cut = cut.map(|ms| {
+        Block::Notice(format!(
+            "The charts cover only the latest {read} transactions, since {}.",
+            show_time(ms)
+        ))
+    });
+    let points = chart(
+        "points_by_day",
+        &symbol,
+        Shape::Days,
+        vec![("issued", of(|day| day.issued)), ("redeemed", of(|day| day.redeemed))],
+    );
+    Ok([
+        [points, Block::text("Redeemed points include those sold for POINT or taken back by a refund.")]
+            .into_iter()
+            .chain(cut)
+            .collect(),
+        vec![chart("supply_by_day", &symbol, Shape::Steps, vec![("outstanding", supply)])],
+        vec![
+            chart(
+                "members_by_day",
+                "members",
+                Shape::Days,
+                vec![("active", active), ("returning", returning)],
+            ),
+            Block::text(
+                "An active member has a till entry on that day. A returning one has an earlier entry in this period too.",
+            ),
+        ],
+    ])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_member_returns_with_a_second_entry() {
+        let day = |entries: &[(u8, u32)]| Day {
+            customers: entries.iter().map(|(id, count)| (vec![*id], *count)).collect(),
+            ..Day::default()
+        };
+        let days = BTreeMap::from([(1, day(&[(1, 1), (2, 2)])), (2, day(&[(1, 1), (2, 1), (3, 1)]))]);
+        assert_eq!(members(&days), [(1, 2, 1), (2, 3, 2)]);
+    }
+}

@@ -1,0 +1,243 @@
+//! A merchant's own pages: its figures, its staff and its statements.
+
+use serde_json::json;
+use wmall_chain_runtime::Audience;
+use wmall_chain_runtime::members::{Right, Staff};
+use wmall_chain_runtime::points::Program;
+use wmall_chain_runtime::settlement::{Deposit, Line, Period, Statement};
+use wmall_ledger::AccountId;
+use wmall_pages::{Block, Cell, Document};
+use wmall_runtime::clock::now_ms;
+
+use super::charts::charts;
+use crate::cells::{self, badge, count, name_of};
+use crate::error::{Result, invalid, not_found, sentence};
+use crate::http::Params;
+use crate::pages::account::tabs;
+use crate::pages::asset::Market;
+use crate::pages::history::DAY_MS;
+use crate::pages::path::ROWS;
+use crate::site::Visit;
+
+fn program(visit: &Visit<'_>, merchant: &AccountId) -> Result<Program> {
+    visit.require(Audience::Account(*merchant))?;
+    visit
+        .names
+        .programs
+        .get(merchant)
+        .copied()
+        .ok_or_else(|| not_found("this account is not a merchant with points"))
+}
+
+fn start(visit: &Visit<'_>, merchant: &AccountId, title: &str) -> Document {
+    Document::new(format!("{title}{}", visit.names.who(merchant))).tabs(tabs(visit, merchant))
+}
+
+/// Returns the links to a wallet's forms for this merchant. The explorer has none.
+fn forms(visit: &Visit<'_>, merchant: &AccountId, all: &[&'static str]) -> Block {
+    visit.forms(all, &format!("?merchant={}", merchant.address()))
+}
+
+pub(crate) async fn overview(visit: &Visit<'_>, merchant: AccountId, query: &Params) -> Result<Document> {
+    let program = program(visit, &merchant)?;
+    let days = query.optional("days")?.unwrap_or(30);
+    if !(1..=366).contains(&days) {
+        return Err(invalid("the charts cover 1 to 366 days"));
+    }
+    let market = Market::of(visit, &program).await?;
+    let names = &visit.names;
+    let supply =
+        names.amount_cell(program.asset, names.assets.get(&program.asset).map_or(0, |asset| asset.supply));
+    let figures = vec![
+        ("outstanding", supply),
+        ("rate", market.price()),
+        ("deposit", market.balance()),
+        ("coverage", market.coverage()),
+    ];
+    let actions = forms(
+        visit,
+        &merchant,
+        &[
+            "award",
+            "refund",
+            "upload_till_export",
+            "offer_link",
+            "set_rate",
+            "add_to_deposit",
+            "take_from_deposit",
+        ],
+    );
+    let others = visit.merchants().filter(|other| **other != merchant);
+    let others = Vec::from_iter(
+        others.map(|other| [names.account_cell(other).link(format!("/merchants/{}", other.address()))]),
+    );
+    let others =
+        (!others.is_empty()).then(|| Block::table(("other_merchants", ""), ["also_on_the_staff_of"], others));
+    let [points, outstanding, members] = charts(visit, &program, days).await?;
+    let path = format!("/merchants/{}", merchant.address());
+    let spans = [("7_days", 7), ("30_days", 30), ("90_days", 90)]
+        .map(|(key, days)| (key, format!("{path}?days={days}")));
+    let proof = ("proof_file", format!("/assets/{}/proof", program.asset));
+    Ok(start(visit, &merchant, "")
+        .section(
+            "",
+            market
+                .notices(visit, &program)
+                .into_iter()
+                .chain([Block::Figures(figures), actions])
+                .chain(others),
+        )
+        .section(
+            "Points issued and redeemed",
+            points.into_iter().chain([Block::Links(spans.into_iter().chain([proof]).collect())]),
+        )
+        .half("Points outstanding", outstanding)
+        .half("Members", members))
+}
+
+pub(crate) async fn staff(visit: &Visit<'_>, merchant: AccountId) -> Result<Document> {
+    let program = program(visit, &merchant)?;
+    let all: Vec<Staff> = visit.query("members", json!({ "staff": merchant })).await?;
+    let rows = all.iter().map(|staff| {
+        let amount = |units| {
+            if staff.right == Right::Till {
+                visit.names.amount_cell(program.asset, units)
+            } else {
+                cells::point(units)
+            }
+        };
+        let used = if staff.day == now_ms() / DAY_MS { staff.used } else { 0 };
+        [
+            Cell::text(staff.account.address()).class("words"),
+            Cell::text(name_of(staff.right)),
+            amount(staff.daily_limit),
+            amount(used),
+        ]
+    });
+    let table = Block::table(
+        ("staff", "This merchant has no staff keys."),
+        ["address", "right", "daily_limit", "used_today"],
+        rows,
+    );
+    let is_own = visit.viewer.accounts.first() == Some(&merchant);
+    let actions = forms(visit, &merchant, if is_own { &["add_staff", "remove_staff"] } else { &[] });
+    Ok(start(visit, &merchant, "Staff of ").section("", [table, actions]))
+}
+
+fn state(statement: &Statement) -> Cell {
+    match (statement.paid, &statement.dispute) {
+        (Some(_), _) => badge("paid", "stable"),
+        (None, Some(_)) => badge("disputed", "danger"),
+        (None, None) => badge("closed", "warning"),
+    }
+}
+
+/// Returns the table of a period's movements, between its opening and closing balance.
+fn lines(period: &Period) -> Block {
+    let total = |item: &str, units: i128| [Cell::text(item), cells::none(), cells::point(units)];
+    let lines = period.lines.iter().map(|line| {
+        [
+            Cell::text(sentence(&name_of(line.kind)).trim_end_matches('.')),
+            count(line.count),
+            cells::point(line.signed()),
+        ]
+    });
+    let end =
+        [total("Closing balance", period.closing.into()), total("Net of trades and fees", period.net())];
+    Block::table(
+        ("lines", ""),
+        ["item", "count", "amount"],
+        [total("Opening balance", period.opening.into())].into_iter().chain(lines).chain(end),
+    )
+}
+
+pub(crate) async fn statements(visit: &Visit<'_>, merchant: AccountId, query: &Params) -> Result<Document> {
+    let program = program(visit, &merchant)?;
+    let page = start(visit, &merchant, "Statements of ");
+    let deposit: Option<Deposit> = visit.query("settlement", json!({ "deposit": merchant })).await?;
+    let Some(Deposit { mut open, .. }) = deposit else {
+        return Ok(page.section("", [Block::text("The merchant has not paid its deposit yet.")]));
+    };
+    open.lines.extend(visit.query::<Vec<Line>>("settlement", json!({ "sales": merchant })).await?);
+    let before = query.optional::<u32>("before")?.unwrap_or(u32::MAX).min(open.number);
+    let first = before.saturating_sub(ROWS as u32).max(1);
+    let path = format!("/merchants/{}/statements", merchant.address());
+    let closed: Vec<Statement> =
+        visit.query("settlement", json!({ "statements": { "merchant": merchant, "from": first } })).await?;
+    let rows = closed.iter().filter(|statement| statement.period.number < before).rev().map(|statement| {
+        let Period { number, from_ms, until_ms, .. } = statement.period;
+        let link = Cell::new(format!("Statement {number}"), number).link(format!("{path}/{number}"));
+        [
+            link,
+            cells::time(from_ms),
+            cells::time(until_ms),
+            state(statement),
+            cells::point(statement.period.net()),
+        ]
+    });
+    let table = Block::table(
+        ("statements", "No statement is closed yet."),
+        ["period", "from", "until", "state", "net"],
+        rows,
+    );
+    let older =
+        Block::Links((first > 1).then(|| ("older", format!("{path}?before={first}"))).into_iter().collect());
+    let facts =
+        Block::Facts(vec![("opened", cells::time(open.from_ms)), ("closes", cells::time(open.until_ms))]);
+    let proof = Block::Links(vec![("proof_file", format!("/assets/{}/proof", program.asset))]);
+    Ok(page
+        .section(&format!("Open statement {}", open.number), [facts, lines(&open), proof])
+        .section("Closed statements", [table, older]))
+}
+
+/// Returns a closed statement. The council and arbiters see it while it waits for a ruling.
+pub(crate) async fn closed(visit: &Visit<'_>, merchant: AccountId, period: u32) -> Result<Statement> {
+    let found = if visit.viewer.may_see(Audience::Account(merchant)) {
+        visit
+            .query::<Vec<Statement>>(
+                "settlement",
+                json!({ "statements": { "merchant": merchant, "from": period } }),
+            )
+            .await?
+    } else {
+        visit.require(Audience::Governance)?;
+        visit.query("settlement", json!("disputes")).await?
+    };
+    let found =
+        found.into_iter().find(|found| (found.period.merchant, found.period.number) == (merchant, period));
+    if found.is_none() {
+        visit.require(Audience::Account(merchant))?;
+    }
+    found.ok_or_else(|| not_found("this statement is not closed"))
+}
+
+pub(crate) async fn statement(visit: &Visit<'_>, merchant: AccountId, period: u32) -> Result<Document> {
+    let statement = closed(visit, merchant, period).await?;
+    let address = merchant.address();
+    let is_own = visit.viewer.may_see(Audience::Account(merchant));
+    let mut facts = vec![
+        ("state", state(&statement)),
+        ("from", cells::time(statement.period.from_ms)),
+        ("until", cells::time(statement.period.until_ms)),
+        statement
+            .paid
+            .map_or(("due", cells::time(statement.pay_at_ms)), |paid| ("paid_out", cells::point(paid))),
+        ("hash", cells::id(wmall_chain_api::Hex(statement.hash))),
+    ];
+    facts.extend(statement.dispute.as_ref().map(|reason| ("dispute", cells::words(reason))));
+    facts.extend(statement.ruling.iter().flat_map(|ruling| {
+        [("ruling", cells::words(&ruling.reason)), ("refund", cells::point(ruling.refund))]
+    }));
+    let mut links = vec![("proof_file", format!("/merchants/{address}/statements/{period}/proof"))];
+    let form = if statement.dispute.is_some() {
+        visit.viewer.governs.then_some("rule")
+    } else {
+        is_own.then_some("dispute")
+    };
+    let form = form.filter(|_| visit.can_sign && statement.paid.is_none());
+    links.extend(form.map(|name| (name, format!("/do/{name}?merchant={address}&period={period}"))));
+    Ok(Document::new(format!("Statement {period} of {}", visit.names.who(&merchant)))
+        .tabs(if is_own { tabs(visit, &merchant) } else { Vec::new() })
+        .section("", [Block::Facts(facts), Block::Links(links)])
+        .section("Movements of the deposit", [lines(&statement.period)]))
+}

@@ -1,0 +1,4 @@
+//! A merchant's console.
+
+mod charts;
+pub(super) mod merchant;

@@ -1,0 +1,175 @@
+//! Joins a form to its handler. One function declares the fields and gets one [`Input`] for each, so a field that is
+//! missing or never read does not compile.
+
+use std::str::FromStr;
+use std::sync::Arc;
+
+use axum::body::Bytes;
+use serde::de::DeserializeOwned;
+use serde_json::json;
+use wmall_chain_api::{KeyFile, MemberSecret, parse_amount};
+use wmall_chain_runtime::point::POINT_DECIMALS;
+use wmall_client::ChainClient;
+use wmall_ledger::{Body, Transaction};
+use wmall_pages::{Block, Cell, Document, Field, Form};
+
+use super::actions::Review;
+use super::mall::cart::Carts;
+use super::mall::checkout::Checkout;
+use crate::error::{PageError, Result, invalid};
+use crate::http::{Params, Reply};
+use crate::sign_in::secret;
+use crate::site::Visit;
+
+/// What a submitted form asks for.
+pub(super) enum Intent {
+    /// An action of the wallet's account.
+    Act(Body),
+    Order(Body, Checkout),
+    /// An action of the council, which becomes a draft or a proposal.
+    Decide(Body),
+    Cosign(Box<Transaction>),
+    /// An import, which takes many transactions.
+    Import(Review),
+    /// A page, with nothing to sign.
+    Show(Reply),
+}
+
+/// Why a form has no intent.
+pub(super) enum Stop {
+    NotSubmitted,
+    Failed(PageError),
+}
+
+impl<E: Into<PageError>> From<E> for Stop {
+    fn from(error: E) -> Self {
+        Self::Failed(error.into())
+    }
+}
+
+pub(super) type Step<T = Intent> = std::result::Result<T, Stop>;
+
+/// One request to `/do/NAME`.
+pub(super) struct Dialog<'a> {
+    pub(super) visit: &'a Visit<'a>,
+    pub(super) chain: &'a ChainClient,
+    pub(super) key: &'a KeyFile,
+    pub(super) member_secret: Option<&'a MemberSecret>,
+    pub(super) carts: &'a Arc<Carts>,
+    /// The submitted values, or the parameters of the URL, which fill in the fields.
+    pub(super) values: &'a Params,
+    /// The uploaded file, which may be empty. `None` if the form has not been submitted.
+    pub(super) file: Option<&'a Bytes>,
+    pub(super) form: Form,
+    /// The title and the explanation, once the form is complete.
+    pub(super) heading: Option<[&'static str; 2]>,
+    /// What the review shows besides the action.
+    pub(super) facts: Vec<(&'static str, Cell)>,
+}
+
+/// The submitted value of a field.
+#[derive(Clone, Copy)]
+pub(super) struct Input<'a> {
+    pub(super) name: &'static str,
+    values: &'a Params,
+    file: Option<&'a Bytes>,
+}
+
+impl<'a> Dialog<'a> {
+    /// Adds a field ahead of those of [`Self::ask`].
+    #[must_use]
+    pub(super) fn field(&mut self, field: Field) -> Input<'a> {
+        let name = field.name;
+        self.form
+            .fields
+            .push(Field { value: self.values.0.get(name).cloned().unwrap_or(field.value), ..field });
+        Input { name, values: self.values, file: self.file }
+    }
+
+    /// Reads a parameter of the URL, and passes it on in the form.
+    pub(super) fn hidden<T: FromStr<Err: ToString>>(&mut self, name: &'static str) -> Result<T> {
+        self.field(Field::new("hidden", name, "")).get()
+    }
+
+    /// Completes the form, and stops the handler unless the form has been submitted.
+    pub(super) fn ask<const N: usize>(
+        &mut self,
+        title: &'static str,
+        about: &'static str,
+        fields: [Field; N],
+    ) -> Step<[Input<'a>; N]> {
+        self.heading = Some([title, about]);
+        let inputs = fields.map(|field| self.field(field));
+        self.file.map(|_| inputs).ok_or(Stop::NotSubmitted)
+    }
+
+    /// Renders the form with its values, so that a mistake loses no typing.
+    pub(super) fn page(self, stop: Stop) -> Result<Reply> {
+        let error = match stop {
+            Stop::Failed(error) if self.heading.is_none() => return Err(error),
+            Stop::Failed(error) => error.blocks().to_vec(),
+            Stop::NotSubmitted => Vec::new(),
+        };
+        let [title, about] = self.heading.unwrap_or_default();
+        let about = (!about.is_empty()).then(|| Block::text(about));
+        Ok(Document::new(title)
+            .section("", error.into_iter().chain(about).chain([Block::Form(self.form)]))
+            .into())
+    }
+
+    /// Returns the given reference, or else a new one, so that an action counts once if it is sent again.
+    pub(super) fn reference(&self) -> String {
+        Input { name: "reference", values: self.values, file: None }.or_new_reference()
+    }
+}
+
+impl<'a> Input<'a> {
+    pub(super) fn text(self) -> &'a str {
+        self.values.text(self.name)
+    }
+
+    pub(super) fn get<T: FromStr<Err: ToString>>(self) -> Result<T> {
+        self.values.get(self.name)
+    }
+
+    pub(super) fn optional<T: FromStr<Err: ToString>>(self) -> Result<Option<T>> {
+        self.values.optional(self.name)
+    }
+
+    pub(super) fn filled(self) -> Option<Self> {
+        (!self.text().is_empty()).then_some(self)
+    }
+
+    pub(super) fn or_new_reference(self) -> String {
+        self.filled().map_or_else(|| format!("wallet-{:.16}", secret()), |own| own.text().into())
+    }
+
+    pub(super) fn choice<T: DeserializeOwned>(self) -> Result<T> {
+        serde_json::from_value(json!(self.text())).map_err(invalid)
+    }
+
+    pub(super) fn units(self, decimals: u8) -> Result<u64> {
+        parse_amount(self.text(), decimals).map_err(invalid)
+    }
+
+    pub(super) fn point(self) -> Result<u64> {
+        self.units(POINT_DECIMALS)
+    }
+
+    /// Reads a percentage as basis points.
+    pub(super) fn percent(self) -> Result<u16> {
+        Ok(parse_amount(self.text().trim_end_matches('%'), 2)
+            .map_err(invalid)?
+            .try_into()
+            .unwrap_or(u16::MAX))
+    }
+
+    /// Reads a number of days as milliseconds.
+    pub(super) fn days(self) -> Result<u64> {
+        Ok(u64::from(self.get::<u16>()?) * 86_400_000)
+    }
+
+    pub(super) fn file(self) -> Bytes {
+        self.file.cloned().unwrap_or_default()
+    }
+}

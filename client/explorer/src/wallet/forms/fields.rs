@@ -1,0 +1,90 @@
+//! Fields that several forms have.
+
+use wmall_chain_api::ChainApiClient;
+use wmall_chain_runtime::members::{Role, Status};
+use wmall_chain_runtime::points::Program;
+use wmall_ledger::AssetId;
+use wmall_pages::Field;
+
+use crate::error::{Result, mistyped};
+use crate::wallet::dialog::{Dialog, Input};
+
+type Options = Vec<(String, String)>;
+
+pub(super) fn text(name: &'static str, label: &'static str) -> Field {
+    Field::new("text", name, label)
+}
+
+pub(super) fn number(name: &'static str, label: &'static str) -> Field {
+    Field::new("decimal", name, label)
+}
+
+pub(super) fn address(name: &'static str, label: &'static str) -> Field {
+    text(name, label).hint("It starts with wmall1.")
+}
+
+pub(super) fn file(label: &'static str) -> Field {
+    Field::new("file", "file", label)
+}
+
+pub(super) fn reference() -> Field {
+    text("reference", "Reference").optional().hint("An order or receipt number. Each counts once.")
+}
+
+pub(super) fn decimal_mark() -> Field {
+    let marks = [("", "Detect"), ("point", "Point: 1,234.50"), ("comma", "Comma: 1.234,50")];
+    Field::select("decimal", "Decimal mark", marks)
+}
+
+impl Dialog<'_> {
+    /// Returns all merchants' points.
+    pub(super) fn points(&self) -> Vec<AssetId> {
+        let mut all = Vec::from_iter(self.visit.names.programs.values().map(|program| program.asset));
+        all.sort();
+        all
+    }
+
+    pub(super) fn assets(&self, all: Vec<AssetId>) -> Options {
+        let names = &self.visit.names;
+        let option = |id| match (names.key(id), names.assets.get(&id)) {
+            (key, Some(asset)) if asset.name != key => (key.clone(), format!("{key} ({})", asset.name)),
+            (key, _) => (key.clone(), key),
+        };
+        all.into_iter().map(option).collect()
+    }
+
+    /// Returns the wallet's balances of these assets, with the zeros last.
+    pub(super) async fn balances(&self, all: Vec<AssetId>) -> Result<Vec<(AssetId, u64)>> {
+        let holdings = self.visit.rpc.account(self.key.account().into(), None).await?.holdings;
+        let balance = |asset: AssetId| {
+            holdings.iter().find(|held| held.asset == asset.0).map_or(0, |held| held.balance)
+        };
+        let mut all = Vec::from_iter(all.into_iter().map(|asset| (asset, balance(asset))));
+        all.sort_by_key(|(_, units)| *units == 0);
+        Ok(all)
+    }
+
+    pub(super) async fn owned(&self, all: Vec<AssetId>) -> Result<Options> {
+        let names = &self.visit.names;
+        let option = |(asset, units)| {
+            (names.key(asset), format!("{} (you have {})", names.key(asset), names.amount(asset, units)))
+        };
+        Ok(self.balances(all).await?.into_iter().map(option).collect())
+    }
+
+    /// Lists the active members with a role, or all members.
+    pub(super) fn members(&self, role: Option<Role>) -> Options {
+        let all = self.visit.names.members.values();
+        all.filter(|member| {
+            role.is_none_or(|role| member.roles.contains(&role) && member.status == Status::Active)
+        })
+        .map(|member| (member.account.address(), member.name.clone()))
+        .collect()
+    }
+
+    /// Looks up points by their symbol, with a proof.
+    pub(super) async fn program(&self, symbol: Input<'_>) -> Result<Program> {
+        let merchant = self.chain.merchant_by_symbol(symbol.text()).await.map_err(mistyped)?;
+        Ok(self.chain.points(&merchant).await?)
+    }
+}

@@ -1,0 +1,306 @@
+//! Forms for merchants' points, POINT and settlement.
+
+use serde_json::json;
+use wmall_chain_api::MemberSecret;
+use wmall_chain_runtime::members::{self, Right, Role};
+use wmall_chain_runtime::point::POINT;
+use wmall_chain_runtime::points::{self, Change, Customer, Entry, MemberId, Program};
+use wmall_chain_runtime::{Audience, exchange, reserve, settlement};
+use wmall_client::{DEFAULT_SLIPPAGE_BPS, Trade};
+use wmall_ledger::{AccountId, AssetId};
+use wmall_pages::{Cell, Field};
+use wmall_till::{Export, member_number};
+
+use super::core::about_decision;
+use super::fields::{address, decimal_mark, file, number, reference, text};
+use crate::cells::{self, count};
+use crate::error::{Result, denied, invalid, invalid_file, mistyped, unavailable};
+use crate::names::point;
+use crate::wallet::actions::{Plan, Review};
+use crate::wallet::dialog::{Dialog, Input, Intent, Step};
+
+/// Returns the merchant that the URL names, or else the caller's first.
+fn merchant(form: &mut Dialog<'_>) -> Result<AccountId> {
+    let first = form.visit.merchants().next().copied().unwrap_or(form.key.account());
+    let merchant = form.field(Field::new("hidden", "merchant", "").value(first.address())).optional()?;
+    let merchant = merchant.or(form.visit.merchants().next().copied());
+    form.visit.require(merchant.map_or(Audience::Auditors, Audience::Account))?;
+    Ok(merchant.unwrap_or(first))
+}
+
+async fn own_points(form: &mut Dialog<'_>) -> Result<Program> {
+    form.chain.points(&merchant(form)?).await.map_err(mistyped)
+}
+
+fn require_own_key(form: &mut Dialog<'_>) -> Result<()> {
+    let denied = denied("only the merchant's own key manages its staff", "Open the wallet with that key.");
+    if merchant(form)? == form.key.account() { Ok(()) } else { Err(denied) }
+}
+
+fn secret_of(form: &Dialog<'_>, program: &Program) -> Result<MemberSecret> {
+    let mut known = form.member_secret.cloned().into_iter().chain([MemberSecret::of(form.key)]);
+    let hint = "Get the file of wmall points secret from the merchant, and open the wallet with --member-secret FILE.";
+    known
+        .find(|secret| secret.fingerprint() == program.fingerprint)
+        .ok_or_else(|| denied("member numbers need the merchant's secret", hint))
+}
+
+fn member(form: &mut Dialog<'_>, program: &Program, number: Input<'_>) -> Result<MemberId> {
+    let number = member_number(number.text())
+        .map_err(invalid)?
+        .ok_or_else(|| invalid("the member number is empty"))?;
+    form.facts.push(("member_number", cells::words(number)));
+    Ok(secret_of(form, program)?.member(number))
+}
+
+fn receipt(label: &'static str) -> Field {
+    text("reference", label).hint("Each number counts once, so it is safe to repeat.")
+}
+
+fn record(merchant: AccountId, reference: Input<'_>, change: Change) -> Step {
+    let entries = vec![Entry { reference: reference.get()?, change }];
+    Ok(Intent::Act(points::Act::Record { merchant, entries }.body()))
+}
+
+pub(super) async fn convert(form: &mut Dialog<'_>) -> Step {
+    let tradable = Vec::from_iter(form.points().into_iter().chain(form.visit.names.point()));
+    let fields = [
+        Field::select("from", "From", form.owned(tradable.clone()).await?),
+        Field::select("to", "To", form.assets(tradable).into_iter().rev()),
+        number("amount", "Points").hint("The points to give. If you give POINT, the points to get."),
+    ];
+    let about = "Trade points at their merchants' rates. The result may be up to 0.5% worse than the quote.";
+    let [from, to, amount] = form.ask("Convert", about, fields)?;
+    let point = form.chain.table_entry(&POINT, &()).await?;
+    let mut sides = [None, None];
+    for (side, symbol) in sides.iter_mut().zip([from, to]) {
+        if Some(form.chain.asset_by_symbol(symbol.text()).await.map_err(mistyped)?.id) != point {
+            *side = Some(form.program(symbol).await?);
+        }
+    }
+    let (trade, counted) = match sides {
+        [Some(from), None] => (Trade::Sell(from.merchant), from),
+        [None, Some(to)] => (Trade::Buy(to.merchant), to),
+        [Some(from), Some(to)] if from != to => {
+            (Trade::Convert { from: from.merchant, to: to.merchant }, from)
+        }
+        _ => return Err(invalid("choose two different assets").into()),
+    };
+    let units = amount.units(counted.decimals)?;
+    let quote = form.chain.price(trade, units).await.map_err(mistyped)?;
+    let in_points = sides[0].and(sides[1]).map(|to| form.visit.names.amount_cell(to.asset, quote));
+    form.facts.push(("current_quote", in_points.unwrap_or_else(|| cells::point(quote))));
+    Ok(Intent::Act(trade.body(units, trade.limit(quote, DEFAULT_SLIPPAGE_BPS), form.reference())))
+}
+
+pub(super) async fn redeem(form: &mut Dialog<'_>) -> Step {
+    let asset = Field::select("asset", "Points", form.owned(form.points()).await?);
+    let fields = [asset, number("amount", "Amount"), reference()];
+    let [asset, amount, reference] =
+        form.ask("Redeem", "Spend points on goods at their merchant.", fields)?;
+    let Program { merchant, decimals, .. } = form.program(asset).await?;
+    let units = amount.units(decimals)?;
+    Ok(Intent::Act(points::Act::Redeem { merchant, units, reference: reference.or_new_reference() }.body()))
+}
+
+pub(super) async fn withdraw(form: &mut Dialog<'_>) -> Step {
+    let code = "The code that the gateway gave you for this withdrawal. Each withdrawal needs a new one.";
+    let gateway = Field::select("gateway", "Gateway", form.members(Some(Role::Gateway)));
+    let fields = [gateway, number("amount", "Amount in POINT"), reference().hint(code)];
+    let about =
+        "Ask a gateway to pay out POINT as money. If it does not pay in time, the POINT returns to you.";
+    let [gateway, amount, reference] = form.ask("Withdraw", about, fields)?;
+    let units = amount.point()?;
+    let reference = reference.or_new_reference();
+    form.facts.push(("withdrawal_fee", cells::point(form.chain.withdrawal_fee(units).await?)));
+    Ok(Intent::Act(reserve::Act::Withdraw { gateway: gateway.get()?, units, reference }.body()))
+}
+
+pub(super) async fn link_membership(form: &mut Dialog<'_>) -> Step {
+    let about = "First give your address to the merchant, who offers you the link. Then the points under your member \
+                 number, and all later ones, come to this wallet.";
+    let fields = [Field::select("asset", "Merchant", form.assets(form.points()))];
+    let [asset] = form.ask("Link a membership", about, fields)?;
+    Ok(Intent::Act(points::Act::AcceptLink { merchant: form.program(asset).await?.merchant }.body()))
+}
+
+pub(super) async fn award(form: &mut Dialog<'_>) -> Step {
+    let program = own_points(form).await?;
+    let customer = text("customer", "Customer").hint("A member number, or a wallet's address.");
+    let fields = [customer, number("amount", "Points"), receipt("Receipt number")];
+    let [customer, amount, reference] = form.ask("Award points", "", fields)?;
+    // A long text is an address too, whose first letters may have been lost.
+    let customer = match customer.text().to_lowercase().starts_with("wmall") || customer.text().len() >= 50 {
+        true => Customer::Account(customer.get()?),
+        false => Customer::Member(member(form, &program, customer)?),
+    };
+    record(program.merchant, reference, Change::Award { customer, units: amount.units(program.decimals)? })
+}
+
+pub(super) async fn refund(form: &mut Dialog<'_>) -> Step {
+    let Program { merchant, decimals, .. } = own_points(form).await?;
+    let amount = number("amount", "Points").optional().hint("If empty, all that remain of the sale.");
+    let fields =
+        [text("sale", "Receipt number of the sale"), amount, receipt("Receipt number of the refund")];
+    let [sale, amount, reference] = form.ask("Refund a sale", "Take back the points of a sale.", fields)?;
+    let units = amount.filled().map(|amount| amount.units(decimals)).transpose()?;
+    let sale: String = sale.get()?;
+    if units.is_none() {
+        let query = json!({ "entry": { "merchant": merchant, "reference": sale } });
+        let award = form.chain.query("points", query).await?;
+        let left = award["reversible"].as_str().and_then(|units| units.parse().ok());
+        form.facts.extend(left.map(|left| ("points", Cell::text(form.visit.names.points(&merchant, left)))));
+    }
+    record(merchant, reference, Change::Reverse { sale, units })
+}
+
+pub(super) async fn offer_link(form: &mut Dialog<'_>) -> Step {
+    let program @ Program { merchant, .. } = own_points(form).await?;
+    let about = "The customer then chooses \"Link membership\" in the wallet, and gets the number's points.";
+    let fields = [text("customer", "Member number"), address("account", "Customer's address")];
+    let [customer, account] = form.ask("Offer a link", about, fields)?;
+    let member = member(form, &program, customer)?;
+    Ok(Intent::Act(points::Act::OfferLink { merchant, member, account: account.get()? }.body()))
+}
+
+pub(super) async fn upload_till_export(form: &mut Dialog<'_>) -> Step {
+    let program = own_points(form).await?;
+    let about = "A CSV file of up to 64 MiB with the columns reference, member and amount. Rows that were recorded \
+                 before do not count again.";
+    let example = "Such as reference=invoice,member=customer,amount=total";
+    let fields = [
+        file("Export"),
+        number("per", "Amount that earns one point").value("1.00"),
+        text("columns", "Other column names").optional().hint(example),
+        decimal_mark(),
+    ];
+    let [export, per, columns, mark] = form.ask("Upload a till export", about, fields)?;
+    let secret = secret_of(form, &program)?;
+    let export = std::io::Cursor::new(export.file());
+    let columns = columns.optional()?.unwrap_or_default();
+    let per = per.get()?;
+    let mark = mark.optional()?;
+    let read = tokio::task::spawn_blocking(move || Export::read(export, &columns, mark, per));
+    let export = read.await.map_err(|why| unavailable("internal", why))?.map_err(invalid_file)?;
+    let totals = export.totals;
+    let fees = form.chain.parameters().await?.fees;
+    let fee = match [fees.base, fees.per_byte, fees.per_leaf] {
+        [0, 0, 0] => "none".into(),
+        [base, per_byte, per_leaf] => {
+            // An entry has about 60 bytes, and adds its reference and perhaps its member to the state.
+            let entries = totals.awards + totals.reversals;
+            let parts = [
+                (base, entries.div_ceil(points::MAX_ENTRIES as u64)),
+                (per_byte, entries * 60),
+                (per_leaf, entries + totals.members),
+            ];
+            let units = parts
+                .iter()
+                .fold(0u64, |sum, (price, count)| sum.saturating_add(price.saturating_mul(*count)));
+            format!("about {}", form.visit.names.amount(AssetId(fees.asset), units))
+        }
+    };
+    let facts = vec![
+        ("rows", count(totals.rows)),
+        ("members", count(totals.members)),
+        ("points_awarded", count(totals.points_awarded)),
+        ("points_reversed", count(totals.points_reversed)),
+        ("without_a_member", count(totals.without_member)),
+        ("too_small", count(totals.without_points)),
+        ("duplicates", count(totals.duplicates)),
+        ("fee", Cell::text(fee)),
+    ];
+    let summary = format!(
+        "Record {} sales and {} refunds of {}",
+        totals.awards,
+        totals.reversals,
+        form.visit.names.who(&program.merchant)
+    );
+    Ok(Intent::Import(Review { summary, facts, plan: Plan::Import(Box::new((export, program, secret))) }))
+}
+
+pub(super) async fn set_rate(form: &mut Dialog<'_>) -> Step {
+    let merchant = merchant(form)?;
+    let fields = [number("price", "Price of one point in POINT"), number("days", "Valid for days").value(30)];
+    let [price, days] = form.ask("Set the rate", "A change takes effect after a delay.", fields)?;
+    let price = price.units(exchange::PRICE_DECIMALS)?;
+    form.facts.push(("valid_for_days", count(days.get()?)));
+    Ok(Intent::Act(exchange::Act::SetRate { merchant, price, valid_for_ms: days.days()? }.body()))
+}
+
+pub(super) async fn add_to_deposit(form: &mut Dialog<'_>) -> Step {
+    let merchant = merchant(form)?;
+    let about = "The POINT comes from this wallet's account.";
+    let [amount] = form.ask("Add to the deposit", about, [number("amount", "Amount in POINT")])?;
+    let units = amount.point()?;
+    Ok(Intent::Act(settlement::Act::Deposit { merchant, units, reference: form.reference() }.body()))
+}
+
+pub(super) async fn take_from_deposit(form: &mut Dialog<'_>) -> Step {
+    let merchant = merchant(form)?;
+    let about = "Only the excess over the requirement can be taken. It goes to the merchant's account.";
+    let [amount] = form.ask("Take from the deposit", about, [number("amount", "Amount in POINT")])?;
+    let units = amount.point()?;
+    Ok(Intent::Act(settlement::Act::Withdraw { merchant, units, reference: form.reference() }.body()))
+}
+
+pub(super) async fn add_staff(form: &mut Dialog<'_>) -> Step {
+    require_own_key(form)?;
+    let rights =
+        [("till", "Till: awards, refunds and links"), ("finance", "Finance: rate, deposit and disputes")];
+    let limit = number("amount", "Daily limit").hint("Points for a till, or POINT for finance.");
+    let fields = [address("account", "Address"), Field::select("right", "Right", rights), limit];
+    let about = "All staff can see the merchant's whole account.";
+    let [account, right, limit] = form.ask("Add or change staff", about, fields)?;
+    let right = right.choice()?;
+    let (daily_limit, shown) = if right == Right::Till {
+        let program = form.chain.points(&form.key.account()).await.map_err(mistyped)?;
+        let units = limit.units(program.decimals)?;
+        (units, form.visit.names.amount(program.asset, units))
+    } else {
+        (limit.point()?, point(limit.point()?))
+    };
+    form.facts.push(("daily_limit", Cell::text(shown)));
+    Ok(Intent::Act(members::Act::Delegate { account: account.get()?, right, daily_limit }.body()))
+}
+
+pub(super) async fn remove_staff(form: &mut Dialog<'_>) -> Step {
+    require_own_key(form)?;
+    let [account] = form.ask("Remove staff", "", [address("account", "Address")])?;
+    Ok(Intent::Act(members::Act::Dismiss { account: account.get()? }.body()))
+}
+
+pub(super) async fn dispute(form: &mut Dialog<'_>) -> Step {
+    let merchant = merchant(form)?;
+    let fields = [number("period", "Statement"), text("reason", "Reason")];
+    let [period, reason] =
+        form.ask("Dispute a statement", "An arbiter can refund the statement's fee.", fields)?;
+    Ok(Intent::Act(
+        settlement::Act::Dispute { merchant, period: period.get()?, reason: reason.get()? }.body(),
+    ))
+}
+
+pub(super) async fn rule(form: &mut Dialog<'_>) -> Step {
+    form.visit.require(Audience::Governance)?;
+    let merchant = form.hidden("merchant")?;
+    let about = "Only an arbiter may rule. The refund is at most the statement's fee.";
+    let fields = [
+        number("period", "Statement"),
+        number("amount", "Refund in POINT").value(0),
+        text("reason", "Reason"),
+    ];
+    let [period, refund, reason] = form.ask("Rule on a dispute", about, fields)?;
+    let period = period.get()?;
+    let refund = refund.point()?;
+    Ok(Intent::Act(settlement::Act::Rule { merchant, period, refund, reason: reason.get()? }.body()))
+}
+
+pub(super) async fn list_in_basket(form: &mut Dialog<'_>) -> Step {
+    let asset = Field::select("asset", "Points", form.assets(form.points()));
+    let fields = [asset, number("amount", "Ceiling in POINT"), number("haircut", "Haircut in percent")];
+    let [asset, ceiling, haircut] =
+        form.ask("List points in the basket", about_decision(form).await?, fields)?;
+    let merchant = form.program(asset).await?.merchant;
+    let ceiling = ceiling.point()?;
+    Ok(Intent::Decide(reserve::Act::List { merchant, ceiling, haircut_bps: haircut.percent()? }.body()))
+}

@@ -1,0 +1,319 @@
+//! Forms for orders and shops.
+
+use wmall_chain_api::{AddressSecret, show_amount};
+use wmall_chain_runtime::mall::{
+    self, Act, Query, Report, STAKE, Shop, StockChange, Target, Terms, Units, WholeOrder,
+};
+use wmall_chain_runtime::wmall::WMALL_DECIMALS;
+use wmall_client::PayWith;
+use wmall_pages::{Cell, Field};
+use wmall_proto::BucketName;
+use wmall_till::DecimalMark;
+
+use super::fields::{decimal_mark, file, number, text};
+use crate::cells::{self};
+use crate::error::{Result, invalid, mistyped};
+use crate::names::point;
+use crate::pages::mall::orders::find;
+use crate::wallet::actions::{Plan, Review};
+use crate::wallet::dialog::{Dialog, Intent, Step};
+use crate::wallet::mall::cart;
+use crate::wallet::mall::checkout::Checkout;
+use crate::wallet::mall::import::{Import, as_file};
+
+const PUBLIC: &str = "Validators and auditors can read it, and it cannot be deleted.";
+
+fn reason() -> Field {
+    text("reason", "Reason").hint(PUBLIC)
+}
+
+fn bucket() -> Field {
+    let hint = "The store keeps descriptions in it. Buyers must not be able to write to it.";
+    text("bucket", "Bucket").optional().hint(hint)
+}
+
+fn goods(text: &str) -> Result<Vec<Units>> {
+    let units = |line: &str| {
+        let (sku, quantity) = line.rsplit_once('=')?;
+        Some(Units { sku: sku.trim().into(), quantity: quantity.trim().parse().ok()? })
+    };
+    let all = text
+        .lines()
+        .filter(|line| !line.trim().is_empty())
+        .map(|line| units(line).ok_or_else(|| invalid(format!("{line:?} is not SKU = QUANTITY"))));
+    let all = Vec::from_iter(all.collect::<Result<Vec<_>>>()?.into_iter().filter(|units| units.quantity > 0));
+    // The ledger takes an empty list for everything.
+    if all.is_empty() { Err(invalid("name at least one unit to return")) } else { Ok(all) }
+}
+
+async fn order(form: &mut Dialog<'_>) -> Result<WholeOrder> {
+    find(form.visit, form.hidden("order")?).await
+}
+
+fn update(form: &mut Dialog<'_>, WholeOrder { order, lines }: &WholeOrder, step: mall::Step) -> Step {
+    let returning = lines.iter().map(|line| line.value(line.returning)).fold(0, u64::saturating_add);
+    form.facts.extend(order.deadline_ms.map(|_| ("in_escrow", cells::point(order.kept()))));
+    form.facts.extend((returning > 0).then(|| ("pending_return", cells::point(returning))));
+    form.facts.extend((!step.note().is_empty()).then(|| ("note", cells::words(step.note()))));
+    Ok(Intent::Act(Act::Update { order: order.id, step }.body()))
+}
+
+pub(super) async fn checkout(form: &mut Dialog<'_>) -> Step {
+    let merchant = form.hidden("merchant")?;
+    let shop = form.chain.shop(&merchant).await?;
+    let names = &form.visit.names;
+    let address = Field::new("textarea", "address", "Delivery address")
+        .optional()
+        .hint("It is encrypted to the shop, and never reaches the ledger.");
+    let address = if shop.terms.address_bucket.is_empty() { "" } else { form.field(address).text() };
+    let owned = form.balances(form.points()).await?.into_iter().filter(|(_, units)| *units > 0);
+    let option = |(asset, units)| {
+        (names.key(asset), format!("Up to {}, and the rest in POINT", names.amount(asset, units)))
+    };
+    let options = [(String::new(), "POINT".into())].into_iter().chain(owned.map(option));
+    let about = "The payment is held until the order closes, and returns to you if the shop does not ship.";
+    let [pay_with] = form.ask("Checkout", about, [Field::select("pay_with", "Pay with", options)])?;
+
+    let buyer = form.key.account();
+    let mut lines = form.carts.current(form.chain, &buyer).await?.lines;
+    lines.retain(|line| line.merchant == merchant);
+    if lines.is_empty() {
+        return Err(invalid("your cart has nothing of this shop").into());
+    }
+    let mut choices = wmall_client::Checkout::default();
+    choices.lines = cart::units(&lines);
+    choices.reference = cart::reference(&lines);
+    choices.referrer = lines.iter().rev().find_map(|line| line.referrer);
+    if let Some(symbol) = pay_with.filled() {
+        choices.pay_with.push(PayWith { merchant: form.program(symbol).await?.merchant, units: None });
+    }
+    let mut order = form.chain.checkout(buyer, shop, choices).await.map_err(mistyped)?;
+    let days = order.purchase.min_return_days;
+    form.facts.push(("shortest_return_period", Cell::new(format!("{days} days"), days)));
+    form.facts.extend(order.purchase.referrer.map(|referrer| ("referrer", names.account_cell(&referrer))));
+    let (shown, address) = match Vec::from_iter(address.lines()) {
+        lines if lines.is_empty() => ("No address".into(), None),
+        lines => {
+            form.visit.site.required_store()?;
+            (lines.join(", "), order.deliver_to(&lines.join("\n"))?)
+        }
+    };
+    form.facts.push(("deliver_to", cells::words(shown)));
+    let rest = Checkout { carts: form.carts.clone(), buyer, lines, address };
+    Ok(Intent::Order(Act::Place(order.purchase.into()).body(), rest))
+}
+
+pub(super) async fn accept_order(form: &mut Dialog<'_>) -> Step {
+    let order = order(form).await?;
+    let [] = form.ask("Accept the order", "You then have a limited time to ship it.", [])?;
+    update(form, &order, mall::Step::Accept)
+}
+
+pub(super) async fn ship_order(form: &mut Dialog<'_>) -> Step {
+    let order = order(form).await?;
+    let [tracking] =
+        form.ask("Ship the order", "", [text("tracking", "Tracking number").optional().hint(PUBLIC)])?;
+    update(form, &order, mall::Step::Ship { tracking: tracking.text().into() })
+}
+
+pub(super) async fn reject_order(form: &mut Dialog<'_>) -> Step {
+    let order = order(form).await?;
+    let [reason] = form.ask("Reject the order", "The buyer is refunded.", [reason().optional()])?;
+    update(form, &order, mall::Step::Reject { reason: reason.text().into() })
+}
+
+pub(super) async fn withdraw_order(form: &mut Dialog<'_>) -> Step {
+    let order = order(form).await?;
+    let about = "The order is cancelled, and you are refunded.";
+    let [] = form.ask("Withdraw the order", about, [])?;
+    update(form, &order, mall::Step::Cancel)
+}
+
+pub(super) async fn confirm_receipt(form: &mut Dialog<'_>) -> Step {
+    let order = order(form).await?;
+    let [] = form.ask("Confirm receipt", "This starts the return period.", [])?;
+    update(form, &order, mall::Step::Receive)
+}
+
+pub(super) async fn return_goods(form: &mut Dialog<'_>) -> Step {
+    let order = order(form).await?;
+    let kept = order.lines.iter().filter(|line| line.kept() > 0);
+    let lines = Field::new("textarea", "goods", "Goods")
+        .value(String::from_iter(kept.map(|line| format!("{} = {}\n", line.sku, line.kept()))))
+        .hint("One SKU and its quantity per line. Remove what you keep.");
+    let [lines, reason] =
+        form.ask("Return goods", "The shop refunds them when they arrive.", [lines, reason().optional()])?;
+    update(form, &order, mall::Step::Return { lines: goods(lines.text())?, reason: reason.text().into() })
+}
+
+pub(super) async fn refund_return(form: &mut Dialog<'_>) -> Step {
+    let order = order(form).await?;
+    let options = [("true", "Put them back in stock"), ("false", "They cannot be sold again")];
+    let [restock] =
+        form.ask("Refund the return", "", [Field::select("restock", "Returned goods", options)])?;
+    update(form, &order, mall::Step::Refund { restock: restock.get()? })
+}
+
+pub(super) async fn release_payment(form: &mut Dialog<'_>) -> Step {
+    let order = order(form).await?;
+    let about = "The shop is paid, and you can then rate the products. You give up any return or dispute.";
+    let [] = form.ask("Release the payment", about, [])?;
+    update(form, &order, mall::Step::Close)
+}
+
+pub(super) async fn dispute_order(form: &mut Dialog<'_>) -> Step {
+    let order = order(form).await?;
+    let about = "An arbiter decides. Without a ruling in time, the dispute lapses.";
+    let [reason] = form.ask("Dispute the order", about, [reason()])?;
+    update(form, &order, mall::Step::Dispute { reason: reason.text().into() })
+}
+
+pub(super) async fn rule_on_order(form: &mut Dialog<'_>) -> Step {
+    let order = order(form).await?;
+    let refund = number("refund", "Refund in POINT").hint("Include the price of a disputed return.");
+    let penalty = number("penalty", "Penalty from the stake in POINT").value(0);
+    let [refund, penalty, reason] =
+        form.ask("Rule on the order", "The shop gets the rest of the payment.", [refund, penalty, reason()])?;
+    update(
+        form,
+        &order,
+        mall::Step::Rule { refund: refund.point()?, penalty: penalty.point()?, reason: reason.text().into() },
+    )
+}
+
+pub(super) async fn rate_product(form: &mut Dialog<'_>) -> Step {
+    let order = order(form).await?;
+    let unrated = order.lines.iter().filter(|line| line.stars.is_none());
+    let options = unrated.map(|line| (&line.sku, format!("{}, {}", line.sku, point(line.price))));
+    let sku = Field::select("sku", "Product", options);
+    let stars = Field::select("stars", "Stars", (1..=5).rev().map(|stars| (stars, stars)));
+    let [sku, stars] = form.ask("Rate a product", "Each product of an order is rated once.", [sku, stars])?;
+    update(form, &order, mall::Step::Rate { sku: sku.get()?, stars: stars.get()? })
+}
+
+pub(super) async fn open_shop(form: &mut Dialog<'_>) -> Step {
+    let merchant = form.key.account();
+    let shop: Option<Shop> = form.visit.mall(Query::Shop(merchant)).await?;
+    let current = |Shop { stake, terms, .. }| (stake, terms.address_bucket, terms.referral_bps, terms.earn);
+    let (staked, bucket, referral, earn) = shop.map(current).unwrap_or_default();
+    let decimals = form.visit.names.programs.get(&merchant).map_or(0, |program| program.decimals);
+    let hint = "Buyers store their encrypted addresses in it. Without one, you take no addresses.";
+    let fields = [
+        text("address_bucket", "Bucket for addresses").optional().value(bucket).hint(hint),
+        number("referral", "Referral commission in percent").value(show_amount(referral.into(), 2)),
+        number("earn", "Your points earned per POINT").value(show_amount(earn, decimals)),
+    ];
+    let about =
+        "Opening a shop pays its stake in POINT. Open orders keep the terms under which they were placed.";
+    let [bucket, referral, earn] = form.ask("Terms of the shop", about, fields)?;
+    let earn = match earn.units(8)? {
+        0 => 0,
+        _ => earn.units(form.chain.points(&merchant).await.map_err(mistyped)?.decimals)?,
+    };
+    let referral_bps = referral.percent()?;
+    let address_bucket =
+        bucket.optional::<BucketName>()?.map(|bucket| bucket.to_string()).unwrap_or_default();
+    form.facts.extend([
+        ("stake_to_pay", cells::point(form.chain.parameter(&STAKE).await?.saturating_sub(staked))),
+        ("referral_commission", Cell::text(crate::words::percent(referral_bps.into()))),
+        ("earned_per_point", Cell::text(form.visit.names.points(&merchant, earn))),
+        ("address_bucket", cells::words(&address_bucket)),
+    ]);
+    let address_key = AddressSecret::of(form.key).public();
+    Ok(Intent::Act(Act::Open(Terms { address_key, address_bucket, referral_bps, earn }).body()))
+}
+
+pub(super) async fn change_terms(form: &mut Dialog<'_>) -> Step {
+    open_shop(form).await
+}
+
+pub(super) async fn close_shop(form: &mut Dialog<'_>) -> Step {
+    let [] = form.ask("Close the shop", "It takes no new orders. Open orders continue.", [])?;
+    Ok(Intent::Act(Act::Close.body()))
+}
+
+pub(super) async fn withdraw_stake(form: &mut Dialog<'_>) -> Step {
+    let [] = form.ask("Withdraw the stake", "The shop must have no open orders.", [])?;
+    Ok(Intent::Act(Act::Unstake.body()))
+}
+
+pub(super) async fn list_product(form: &mut Dialog<'_>) -> Step {
+    let merchant = form.hidden("merchant")?;
+    let sku = form.field(text("sku", "SKU"));
+    let fields = [
+        text("name", "Name").hint("A new product needs a name and a price."),
+        number("price", "Price in POINT"),
+        number("stock", "Units on hand"),
+        text("category", "Category"),
+        text("product", "Product code").hint("Variants of one product share it. By default it is the SKU."),
+        text("variant", "Variant"),
+        text("limit", "Limit per buyer"),
+        number("return_days", "Return period in days"),
+        text("attributes", "Attributes").hint("Such as colour=red; material=clay"),
+        Field::new("textarea", "description", "Description"),
+        text("image", "CID of an image"),
+        bucket(),
+    ];
+    let [columns @ .., bucket] =
+        form.ask("List or change a product", "An empty field changes nothing.", fields.map(Field::optional))?;
+    let file =
+        as_file(&Vec::from_iter([sku].iter().chain(&columns).map(|input| (input.name, input.text()))))?;
+    let mark = Some(DecimalMark::Point);
+    let (import, summary, facts) =
+        Import::prepare(form.visit, &merchant, file, Default::default(), mark, bucket.optional()?).await?;
+    Ok(Intent::Import(Review { summary, facts, plan: Plan::Catalogue(import.into()) }))
+}
+
+pub(super) async fn upload_catalogue(form: &mut Dialog<'_>) -> Step {
+    let merchant = form.hidden("merchant")?;
+    let about = "A CSV file with the columns sku, name, price and stock, and one row per variant. Products that it \
+                 does not name stay listed.";
+    let columns = text("columns", "Other column names").optional().hint("Such as sku=stock_code,name=title");
+    let fields = [file("Catalogue"), columns, decimal_mark(), bucket()];
+    let [catalogue, columns, mark, bucket] = form.ask("Upload a catalogue", about, fields)?;
+    let columns = columns.optional()?.unwrap_or_default();
+    let mark = mark.optional()?;
+    let (import, summary, facts) =
+        Import::prepare(form.visit, &merchant, catalogue.file(), columns, mark, bucket.optional()?).await?;
+    Ok(Intent::Import(Review { summary, facts, plan: Plan::Catalogue(import.into()) }))
+}
+
+pub(super) async fn change_stock(form: &mut Dialog<'_>) -> Step {
+    let merchant = form.hidden("merchant")?;
+    let changes = [("add", "Add"), ("remove", "Write off"), ("set", "Set the units on hand")];
+    let fields = [text("sku", "SKU"), Field::select("change", "Change", changes), number("units", "Units")];
+    let [sku, change, units] = form.ask("Change the stock", "", fields)?;
+    let change = match change.text() {
+        "add" => StockChange::Add(units.get()?),
+        "remove" => StockChange::Remove(units.get()?),
+        "set" => StockChange::Set(units.get()?),
+        _ => return Err(invalid("choose a change").into()),
+    };
+    Ok(Intent::Act(Act::Stock { merchant, sku: sku.get()?, change, reference: form.reference() }.body()))
+}
+
+pub(super) async fn delist(form: &mut Dialog<'_>) -> Step {
+    let merchant = form.hidden("merchant")?;
+    let [sku] = form.ask("Delist a variant", "Open orders are not affected.", [text("sku", "SKU")])?;
+    Ok(Intent::Act(Act::Delist { merchant, skus: vec![sku.get()?] }.body()))
+}
+
+pub(super) async fn bid(form: &mut Dialog<'_>) -> Step {
+    let merchant = form.hidden("merchant")?;
+    let keyword = text("keyword", "Keyword").optional().hint("Without one, the bid is for a banner.");
+    let about = "The bid is for the next period. You can raise it, but not lower or withdraw it.";
+    let fields = [text("product", "Product code"), keyword, number("amount", "Bid in WMALL")];
+    let [product, keyword, amount] = form.ask("Bid for advertising", about, fields)?;
+    let target = keyword.optional()?.map_or(Target::Banner, Target::Keyword);
+    let units = amount.units(WMALL_DECIMALS)?;
+    Ok(Intent::Act(Act::Bid { merchant, target, product: product.get()?, units }.body()))
+}
+
+pub(super) async fn buy_report(form: &mut Dialog<'_>) -> Step {
+    let merchant = form.hidden("merchant")?;
+    let until_ms = form.hidden("report")?;
+    let [] = form.ask("Buy a market report", "", [])?;
+    let offered: Vec<Report> = form.visit.mall(Query::Reports { merchant, at_ms: until_ms }).await?;
+    let limit = offered.first().map_or(0, |report| report.price);
+    Ok(Intent::Act(Act::BuyReport { merchant, until_ms, limit }.body()))
+}

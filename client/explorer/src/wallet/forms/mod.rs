@@ -1,0 +1,37 @@
+//! The wallet's forms, by domain. The function `NAME` serves `/do/NAME`, so it cannot be renamed.
+
+#![deny(dead_code, unused_variables)]
+
+mod core;
+mod equity;
+mod fields;
+mod loyalty;
+mod mall;
+
+use futures_util::FutureExt;
+
+use super::dialog::{Dialog, Step};
+use crate::error::not_found;
+
+pub(super) async fn run(name: &str, dialog: &mut Dialog<'_>) -> Step {
+    macro_rules! routes {
+        ($($domain:ident: $($form:ident)*;)*) => {
+            match name {
+                $($(stringify!($form) => $domain::$form(dialog).boxed(),)*)*
+                _ => return Err(not_found("there is no such form").into()),
+            }
+        };
+    }
+    let handler = routes! {
+        core: send request_payment pay_request sign_in_to_explorer admit_member set_status set_parameter
+            review_decision;
+        loyalty: convert redeem withdraw link_membership award refund offer_link upload_till_export set_rate
+            add_to_deposit take_from_deposit add_staff remove_staff dispute rule list_in_basket;
+        equity: claim_dividends claim_rewards buy sell cancel_order trade_with_treasury lock_wmall elect
+            stand_for_election retire propose vote;
+        mall: checkout accept_order ship_order reject_order withdraw_order confirm_receipt return_goods
+            refund_return release_payment dispute_order rule_on_order rate_product open_shop change_terms
+            close_shop withdraw_stake list_product upload_catalogue change_stock delist bid buy_report;
+    };
+    handler.await
+}

@@ -1,0 +1,84 @@
+//! Checks and sends an uploaded catalogue, or a single product.
+
+use axum::body::Bytes;
+use wmall_chain_api::KeyFile;
+use wmall_ledger::AccountId;
+use wmall_pages::Cell;
+use wmall_proto::BucketName;
+use wmall_till::{Catalogue, CatalogueColumns, DecimalMark, Updated, spreadsheet};
+
+use crate::cells::{self, count};
+use crate::error::{Result, invalid, invalid_file, mistyped, unavailable};
+use crate::site::{Site, Visit};
+
+type Facts = Vec<(&'static str, Cell)>;
+
+/// A checked catalogue that waits for its confirmation.
+pub(crate) struct Import {
+    catalogue: Catalogue,
+    merchant: AccountId,
+    bucket: Option<BucketName>,
+}
+
+/// Writes the fields of one product as a catalogue file, so that the importer's rules apply to the form too.
+pub(crate) fn as_file(fields: &[(&str, &str)]) -> Result<Bytes> {
+    let mut out = spreadsheet();
+    let written = out
+        .write_record(fields.iter().map(|field| field.0))
+        .and(out.write_record(fields.iter().map(|field| field.1)));
+    written.map_err(|why| unavailable("internal", why))?;
+    out.into_inner().map(Bytes::from).map_err(|why| unavailable("internal", why))
+}
+
+impl Import {
+    /// Reads an uploaded catalogue, or without a `file` the form of one product. Returns it with its description.
+    pub(crate) async fn prepare(
+        visit: &Visit<'_>,
+        merchant: &AccountId,
+        file: Bytes,
+        columns: CatalogueColumns,
+        mark: Option<DecimalMark>,
+        bucket: Option<BucketName>,
+    ) -> Result<(Self, String, Facts)> {
+        let merchant = visit.site.chain.shop(merchant).await.map_err(mistyped)?.merchant;
+        let read = tokio::task::spawn_blocking(move || Catalogue::read(&file[..], &columns, mark, None));
+        let catalogue = read.await.map_err(|why| unavailable("internal", why))?.map_err(invalid_file)?;
+        catalogue.check(&visit.site.chain.catalogue(merchant).await?).map_err(invalid_file)?;
+        if catalogue.needs_store && visit.site.required_store().map(|_| bucket.is_none())? {
+            return Err(invalid("name a bucket for the descriptions"));
+        }
+        let totals = &catalogue.totals;
+        let summary = format!(
+            "List or update {} {} of {}",
+            totals.variants,
+            if totals.variants == 1 { "variant" } else { "variants" },
+            visit.names.who(&merchant)
+        );
+        let fees = visit.site.chain.parameters().await?.fees;
+        let fee = if [fees.base, fees.per_byte, fees.per_leaf] == [0; 3] {
+            "none"
+        } else {
+            "The chain's fee, for up to 64 products at a time"
+        };
+        let mut facts = vec![
+            ("units_on_hand", count(totals.stock)),
+            ("their_value", cells::point(totals.stock_value)),
+            ("fee", Cell::text(fee)),
+        ];
+        facts.extend(
+            (!totals.ignored_columns.is_empty())
+                .then(|| ("ignored_columns", cells::words(totals.ignored_columns.join(", ")))),
+        );
+        Ok((Self { catalogue, merchant, bucket }, summary, facts))
+    }
+
+    pub(crate) async fn run(self, site: &Site, key: &KeyFile) -> Result<Updated> {
+        let current = site.chain.catalogue(self.merchant).await?;
+        let store = site.store.clone().zip(self.bucket);
+        let sent = self.catalogue.send((&site.chain, store.as_ref()), (key, self.merchant), &current).await;
+        sent.map_err(|why| crate::error::PageError {
+            code: "no_effect",
+            ..invalid(why).hint("Remove the cause, and send it again.")
+        })
+    }
+}

@@ -1,0 +1,97 @@
+//! Passes the intent of a form to the SDK's planner, and renders the plan for review.
+
+use wmall_chain_api::Hex;
+use wmall_chain_runtime::gov::{self, MAX_TITLE, Motion};
+use wmall_chain_runtime::{accounts, decode_act, description};
+use wmall_client::{PlanError, SigningAs};
+use wmall_ledger::{AssetId, Body, MAX_LANES, Transaction, Unsigned, show_key};
+use wmall_pages::Cell;
+
+use super::actions::{Actions, Plan, Review};
+use super::dialog::{Dialog, Intent};
+use super::mall::checkout::Checkout;
+use crate::error::{PageError, Result, invalid};
+use crate::http::Reply;
+use crate::{cells, words};
+
+impl Dialog<'_> {
+    pub(super) async fn conclude(&self, intent: Intent, actions: &Actions) -> Result<Reply> {
+        actions.add(match intent {
+            Intent::Show(reply) => return Ok(reply),
+            Intent::Import(review) => review,
+            Intent::Act(body) => self.review_own(body, None).await?,
+            Intent::Order(body, checkout) => self.review_own(body, Some(checkout)).await?,
+            Intent::Cosign(decision) => self.review_decision(*decision).await?,
+            Intent::Decide(body) if self.chain.association().await?.since_ms.is_none() => {
+                // Lane 0 is for changes of the validators. Two open drafts in one lane exclude each other.
+                let lane = 1 + wmall_runtime::random::bytes::<1>()[0] % (MAX_LANES as u8 - 1);
+                self.review_decision(self.chain.draft_in_lane(body, lane).await?).await?
+            }
+            Intent::Decide(body) => {
+                let title = words::action(&self.visit.names, &body, None);
+                let motion = Motion::new(&title[..title.floor_char_boundary(MAX_TITLE)], "", vec![body]);
+                self.review_own(gov::Act::Propose(motion.map_err(invalid)?).body(), None).await?
+            }
+        })
+    }
+
+    fn with_names(&self, mut error: PlanError) -> PageError {
+        if let PlanError::Rejected(rejection) = &mut error {
+            rejection.reason = rejection.render(&mut words::style(&self.visit.names));
+        }
+        error.into()
+    }
+
+    async fn review(&self, unsigned: &Unsigned, fee: u64, plan: Plan) -> Result<Review> {
+        let names = &self.visit.names;
+        let mut facts = self.facts.clone();
+        if self
+            .chain
+            .reference(&unsigned.sender, description(&unsigned.body, None).text("reference"))
+            .await?
+            .is_some()
+        {
+            facts.push((
+                "already_done",
+                cells::words("You have used this reference, so signing has no effect."),
+            ));
+        }
+        let mut others = accounts(unsigned);
+        others.retain(|other| *other != unsigned.sender && !names.programs.contains_key(other));
+        facts.extend(others.iter().map(|other| ("address", cells::id(other.address()))));
+        facts.extend(words::notes(names, &unsigned.body));
+        let fee = match fee {
+            0 => Cell::new("none", serde_json::Value::Null),
+            _ => names.amount_cell(AssetId(self.chain.parameters().await?.fees.asset), fee),
+        };
+        facts.push(("fee", fee));
+        Ok(Review { summary: words::action(names, &unsigned.body, None), facts, plan })
+    }
+
+    async fn review_own(&self, body: Body, checkout: Option<Checkout>) -> Result<Review> {
+        let plan = self.chain.planner(self.key).plan(body).await.map_err(|error| self.with_names(error))?;
+        self.review(&plan.unsigned().clone(), plan.fee(), Plan::Own(plan.into(), checkout.map(Box::new)))
+            .await
+    }
+
+    async fn review_decision(&self, decision: Transaction) -> Result<Review> {
+        let checked = self.chain.planner(self.key).check_draft(decision.clone(), SigningAs::Council).await?;
+        let unsigned = &decision.unsigned;
+        let signers = Vec::from_iter(decision.signatures.iter().map(|signed| show_key(&signed.key)));
+        if signers.len() < unsigned.signatures.into() && signers.contains(&show_key(&self.key.public())) {
+            return Err(invalid("you have signed this decision; pass it to another member")
+                .hint("Nothing was signed."));
+        }
+        let fee = self.chain.check_decision(unsigned).await.map_err(|error| self.with_names(error))?;
+        let mut review = self.review(unsigned, fee, Plan::Decision(checked.into())).await?;
+        let signed = format!("{} of {} {}", signers.len(), unsigned.signatures, signers.join(" "));
+        let action = decode_act(&unsigned.body).unwrap_or_default().1;
+        review.facts.extend([
+            ("decision", cells::id(Hex::from(unsigned.id()))),
+            ("expires", cells::time(unsigned.valid_until_ms)),
+            ("signatures", Cell::new(signed, signers)),
+            ("as_signed", Cell::new(action.to_string(), action).class("id")),
+        ]);
+        Ok(review)
+    }
+}

@@ -1,0 +1,39 @@
+//! Conditions that an error carries at the start of its text. No other code may read an error's text.
+//!
+//! Released servers report these conditions in this way, and released error types have no room for another field or
+//! variant. Each text is therefore a part of the protocol, and must not change. Give a new condition a code instead.
+
+use std::fmt;
+
+/// A condition. It displays as the words with which its message starts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Mark(&'static str);
+
+#[allow(missing_docs)] // The texts document the constants.
+impl Mark {
+    pub const NO_BUCKET: Self = Self("there is no bucket");
+    pub const NO_UPLOAD: Self = Self("there is no multipart upload");
+    /// The output of the first release's `wmall get`.
+    pub const NO_FILE_IN_FORMAT_1: Self = Self("error[not_found]: there is no file");
+    pub const UNDECRYPTABLE: Self = Self("the file cannot be decrypted");
+    pub const UNCONFIRMED: Self = Self("unconfirmed: ");
+    pub const OTHER_CHAIN: Self = Self("the genesis belongs to another chain: ");
+    pub const FORKED: Self = Self("the chain has forked: ");
+    pub const CHANGED: Self = Self("the file changed while it was read");
+
+    /// Whether a message has this mark.
+    pub fn is_on(self, message: &str) -> bool {
+        message.starts_with(self.0)
+    }
+
+    /// Returns a message without this mark.
+    pub fn strip(self, message: &str) -> &str {
+        message.strip_prefix(self.0).unwrap_or(message)
+    }
+}
+
+impl fmt::Display for Mark {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.0)
+    }
+}
