@@ -130,10 +130,18 @@ async fn a_recovery_goes_on_wherever_the_power_failed() {
     chain.put(0, 0..5).await;
     chain.stop(3).await;
     let mut nonce = 5;
-    while chain.wait(0, "some blocks", |_| true).await.final_height < SNAPSHOT + 5 {
+    while chain.wait(0, "some blocks", |_| true).await.final_height < SNAPSHOT {
         chain.put(0, nonce..nonce + 3).await;
         nonce += 3;
     }
+    // A snapshot is of the newest checkpoint, so only blocks that follow it are certain to be fetched.
+    for i in 0..3 {
+        let is_index = |file: std::fs::DirEntry| file.path().extension().is_some_and(|name| name == "index");
+        let files = || std::fs::read_dir(chain.data(i).join("snapshots")).unwrap().flatten();
+        chain.wait(i, "a snapshot", |_| files().any(is_index)).await;
+    }
+    chain.put(0, nonce..nonce + 3).await;
+    nonce += 3;
     let height = chain.wait(0, "some blocks", |_| true).await.final_height;
     std::fs::remove_dir_all(chain.data(3)).unwrap();
     init(&chain.configs[3], InitOptions::default()).unwrap();
