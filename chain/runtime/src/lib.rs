@@ -31,6 +31,7 @@ pub use framework::views::{
     details_of, electorate_of, error_code, explain, first_use, has_decisions, outgoing, result_code,
     result_codes, schemas, topics,
 };
+pub use modules::accounts::account_name;
 pub use modules::core::{assets, council, duties, issuers, keys, members, payments, records};
 pub use modules::equity::{equity, gov, market, rewards, wmall};
 pub use modules::loyalty::{exchange, point, points, reserve, settlement};

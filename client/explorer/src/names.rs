@@ -10,12 +10,11 @@ use wmall_chain_api::{ChainApiClient, show_amount};
 use wmall_chain_runtime::equity::Overview;
 use wmall_chain_runtime::members::Member;
 use wmall_chain_runtime::point::POINT_DECIMALS;
-use wmall_chain_runtime::points::{Program, members_account};
-use wmall_chain_runtime::reserve::{Backing, basket_account, withdrawals_account};
-use wmall_chain_runtime::settlement::deposits_account;
-use wmall_chain_runtime::wmall;
+use wmall_chain_runtime::points::Program;
+use wmall_chain_runtime::reserve::Backing;
+use wmall_chain_runtime::{account_name, wmall};
 use wmall_ledger::json::Decimal;
-use wmall_ledger::{AccountId, AssetId, council, fee_pot, held, pot};
+use wmall_ledger::{AccountId, AssetId, council};
 
 use crate::error::{Result, unavailable};
 
@@ -153,23 +152,9 @@ impl Names {
 
     /// Returns the name of a member, or of an account of the ledger itself.
     pub(crate) fn name(&self, account: &AccountId) -> Option<&str> {
-        let own = [
-            (council(), "the council"),
-            (fee_pot(), "the fee account"),
-            (held(), "the account of holds"),
-            (pot(1, "scheduled"), "the scheduled transfers"),
-            (members_account(), "the member numbers"),
-            (basket_account(), "the basket"),
-            (withdrawals_account(), "the reserve"),
-            (deposits_account(), "the merchants' deposits"),
-            (wmall::foundation(), "the foundation"),
-        ];
-        let own = own
-            .into_iter()
-            .chain(wmall::module_accounts())
-            .find(|(id, _)| id == account)
-            .map(|(_, name)| name);
-        own.or(self.members.get(account).map(|member| member.name.as_str()))
+        let shared = [(council(), "the council"), (wmall::foundation(), "the foundation")];
+        let own = shared.into_iter().find(|(id, _)| id == account).map(|(_, name)| name);
+        own.or(account_name(account)).or(self.members.get(account).map(|member| member.name.as_str()))
     }
 
     /// Returns a name, or else a shortened address.

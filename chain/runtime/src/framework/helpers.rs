@@ -4,7 +4,8 @@ use std::ops::RangeInclusive;
 
 use bincode::{Decode, Encode};
 use wmall_ledger::{
-    AccountId, AssetId, Body, Context, ModuleParameter, Position, Reader, StateError, Table, decode, encode,
+    AccountId, AssetId, Body, Context, ModuleParameter, Position, Reader, Receipt, StateError, Table, decode,
+    encode,
 };
 
 use super::error::{Code, Failure, Outcome};
@@ -28,6 +29,15 @@ pub(crate) fn act_in<T: Decode<()>>(module: u16, body: &Body) -> Option<T> {
 
 pub(crate) fn emit(context: &mut Context<'_, '_>, topic: &str, event: &impl Encode) {
     context.emit(topic.into(), encode(event));
+}
+
+/// Returns a module's events in a receipt.
+pub(crate) fn events_in<T: Decode<()>>(module: u16, receipt: &Receipt) -> impl Iterator<Item = T> {
+    receipt
+        .events
+        .iter()
+        .filter(move |event| event.module == module)
+        .filter_map(|event| decode(&event.data).ok())
 }
 
 /// Sends a request to another module; see `Module::serve`.

@@ -258,3 +258,17 @@ pub enum QueryError {
     #[error(transparent)]
     State(#[from] StateError),
 }
+
+/// Declares parameters, grouped by their first protocol version, and the list `ALL`. Each has a name, a default, a range
+/// and a description.
+macro_rules! parameters {
+    ($([since $since:literal] $($NAME:ident = $name:literal, $default:expr, $range:expr, $about:literal;)*)*) => {
+        $($(
+            #[doc = $about]
+            pub const $NAME: ModuleParameter =
+                ModuleParameter { name: $name, about: $about, default: $default, range: $range, since: $since };
+        )*)*
+        pub(super) const ALL: &[ModuleParameter] = &[$($($NAME,)*)*];
+    };
+}
+pub(crate) use parameters;

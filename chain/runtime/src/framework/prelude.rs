@@ -15,5 +15,5 @@ pub(crate) use super::description::{Description, Message, Part, amount, message,
 pub(crate) use super::error::{Code, Failure, Outcome, ResultCode, errors};
 pub(crate) use super::helpers::*;
 pub(crate) use super::module::{
-    Action, AnyTable, Electorate, Module, ModuleQuery, NoDue, NoQuery, NoSection,
+    Action, AnyTable, Electorate, Module, ModuleQuery, NoDue, NoQuery, NoSection, parameters,
 };

@@ -1,5 +1,6 @@
 //! The modules, by domain. docs/design/modules.md lists the files of a module.
 
+pub(crate) mod accounts;
 pub mod core;
 pub mod equity;
 pub mod loyalty;

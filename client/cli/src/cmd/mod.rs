@@ -13,6 +13,7 @@ mod manual;
 pub(crate) mod nodes;
 pub(crate) mod objects;
 pub(crate) mod parse;
+mod prelude;
 pub(crate) mod privacy;
 mod reference;
 mod render;

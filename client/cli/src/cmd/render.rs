@@ -6,7 +6,7 @@ use wmall_proto::status::{ClusterStatus, DiskStatus, NodeStatus};
 
 use super::context::Context;
 use crate::exit::Failure;
-use crate::output::{bytes, table};
+use crate::output::{bytes, printable, table};
 
 /// Formats the non-zero counts per redundancy grade on one line.
 pub(crate) fn grades(counts: &GradeCounts) -> String {
@@ -91,4 +91,14 @@ pub(crate) fn describe(summary: &SnapshotSummary) -> String {
     );
     text += if troubles.is_empty() { "all counters and references are consistent" } else { "" };
     text + &troubles.join("\n")
+}
+
+/// Formats one value per line, each after its name.
+pub(crate) fn fields<'a>(all: impl IntoIterator<Item = (&'a str, String)>) -> String {
+    all.into_iter().map(|(name, value)| format!("{name:<12}{}\n", printable(&value))).collect()
+}
+
+/// Returns the JSON name of an enum's variant.
+pub(crate) fn name_of(variant: impl serde::Serialize) -> String {
+    serde_json::json!(variant).as_str().unwrap_or_default().into()
 }

@@ -59,11 +59,12 @@ fn document() -> Value {
     let mut all = Outputs { definitions, of_command: Map::new() };
     all.add::<Failure>(&["error"]);
     all.add::<LogLine>(&["log"]);
+    of_actions(&mut all, &crate::args::command(), "");
     of_store(&mut all);
     of_operators(&mut all);
     of_chain(&mut all);
-    of_points(&mut all);
-    of_wmall(&mut all);
+    of_loyalty(&mut all);
+    of_equity_and_mall(&mut all);
     of_privacy(&mut all);
     json!({
         "$schema": "https://json-schema.org/draft/2020-12/schema",
@@ -92,6 +93,24 @@ pub(crate) fn text() -> String {
     };
     let members: Vec<String> = document().as_object().into_iter().flatten().map(member).collect();
     format!("{{\n{}\n}}", members.join(",\n"))
+}
+
+/// Adds the outputs that follow from the options of a command that sends a transaction or drafts a decision.
+fn of_actions(all: &mut Outputs, command: &clap::Command, name: &str) {
+    let has = |option: &str| command.get_arguments().any(|known| known.get_id() == option);
+    if has("skip_simulation") {
+        all.add::<receipt::Done>(&[name]);
+        all.add::<transaction::Ordered>(&[name]);
+    }
+    if has("draft") {
+        all.add::<super::chain::draft::Draft>(&[name]);
+    }
+    if command.get_groups().any(|group| group.get_id() == "DecisionFile") {
+        all.add::<council::Decision>(&[name]);
+    }
+    for inner in command.get_subcommands() {
+        of_actions(all, inner, format!("{name} {}", inner.get_name()).trim_start());
+    }
 }
 
 fn of_store(all: &mut Outputs) {
@@ -162,23 +181,10 @@ fn of_operators(all: &mut Outputs) {
 }
 
 fn of_chain(all: &mut Outputs) {
-    let sent = [
-        "chain transfer",
-        "chain record",
-        "chain submit",
-        "chain tx",
-        "chain reference",
-        "chain hold place",
-        "chain hold capture",
-        "chain hold void",
-        "asset create",
-        "asset issue",
-        "asset burn",
-        "asset set",
-    ];
     all.add::<status::ChainStatus>(&["chain status"]);
-    all.add::<receipt::Done>(&sent);
-    all.add::<transaction::Ordered>(&sent);
+    all.add::<receipt::Done>(&["chain tx", "chain reference"]);
+    all.add::<transaction::Ordered>(&["chain tx", "chain reference"]);
+    all.add::<council::Decision>(&["chain council show", "chain council sign", "chain council parameters"]);
     all.add::<transaction::Unexecuted>(&["chain tx"]);
     all.add::<commands::Holdings>(&["chain account"]);
     all.add::<genesis::VerifiedGenesis>(&["chain genesis verify"]);
@@ -195,55 +201,9 @@ fn of_chain(all: &mut Outputs) {
     all.add::<wmall_chain_runtime::payments::OpenHold>(&["chain hold show"]);
     all.add::<Vec<hold::Listed>>(&["chain hold ls"]);
     all.add::<council::AllParameters>(&["chain council parameters"]);
-    let decisions = [
-        "chain council show",
-        "chain council sign",
-        "chain council seats",
-        "chain council parameters",
-        "chain council upgrade",
-        "chain council permit",
-        "chain council spend",
-    ];
-    all.add::<council::Decision>(&decisions);
 }
 
-fn of_points(all: &mut Outputs) {
-    let sent = [
-        "member staff set",
-        "member staff rm",
-        "points create",
-        "points award",
-        "points reverse",
-        "points redeem",
-        "points link offer",
-        "points link accept",
-        "points link return",
-        "reserve attest",
-        "reserve withdraw",
-        "reserve pay",
-        "reserve decline",
-        "reserve mint",
-        "reserve redeem",
-        "exchange rate",
-        "exchange mode",
-        "exchange sell",
-        "exchange buy",
-        "exchange convert",
-        "settlement deposit",
-        "settlement withdraw",
-        "settlement dispute",
-        "settlement rule",
-    ];
-    all.add::<receipt::Done>(&sent);
-    all.add::<transaction::Ordered>(&sent);
-    all.add::<council::Decision>(&[
-        "member admit",
-        "member suspend",
-        "member resume",
-        "member revoke",
-        "reserve open",
-        "reserve list",
-    ]);
+fn of_loyalty(all: &mut Outputs) {
     all.add::<Vec<members::Member>>(&["member ls"]);
     all.add::<members::Member>(&["member show"]);
     all.add::<Vec<members::Staff>>(&["member staff ls"]);
@@ -260,25 +220,6 @@ fn of_points(all: &mut Outputs) {
 
 fn of_privacy(all: &mut Outputs) {
     use super::privacy::{bridge, channel, credential, hidden, private};
-    let sent = [
-        "bridge send",
-        "private register",
-        "credential issuer",
-        "credential apply",
-        "credential certify",
-        "credential open",
-        "credential enrol",
-        "credential pay",
-        "credential vote",
-        "hidden enable",
-        "hidden shield",
-        "hidden transfer",
-        "hidden unshield",
-    ];
-    all.add::<receipt::Done>(&sent);
-    all.add::<transaction::Ordered>(&sent);
-    all.add::<super::chain::draft::Draft>(&sent);
-    all.add::<council::Decision>(&["channel leave", "bridge connect", "hidden enable"]);
     all.add::<Vec<channel::Channel>>(&["channel ls"]);
     all.add::<bridge::Bridges>(&["bridge ls"]);
     all.add::<bridge::Relay>(&["bridge relay"]);
@@ -286,62 +227,14 @@ fn of_privacy(all: &mut Outputs) {
     all.add::<Vec<wmall_chain_runtime::private::PrivateRecord>>(&["private ls"]);
     all.add::<wmall_chain_runtime::private::PrivateRecord>(&["private verify"]);
     all.add::<credential::ShownPurpose>(&["credential show"]);
+    all.add::<council::Decision>(&["hidden enable"]);
     all.add::<hidden::Balance>(&["hidden balance"]);
     all.add::<hidden::Audit>(&["hidden audit"]);
 }
 
-fn of_wmall(all: &mut Outputs) {
+fn of_equity_and_mall(all: &mut Outputs) {
     use super::equity::{proposals, shares, storage};
-    let sent = [
-        "equity claim",
-        "equity community",
-        "market buy",
-        "market sell",
-        "market cancel",
-        "market subscribe",
-        "market redeem",
-        "mall open",
-        "mall close",
-        "mall unstake",
-        "mall stock",
-        "mall delist",
-        "mall report buy",
-        "ads bid",
-        "order place",
-        "order accept",
-        "order reject",
-        "order cancel",
-        "order ship",
-        "order receive",
-        "order return",
-        "order refund",
-        "order dispute",
-        "order rule",
-        "order close",
-        "order rate",
-        "gov lock",
-        "gov stand",
-        "gov follow",
-        "gov retire",
-        "gov elect",
-        "gov propose",
-        "gov vote",
-        "node payout",
-    ];
-    all.add::<receipt::Done>(&sent);
-    all.add::<transaction::Ordered>(&sent);
-    all.add::<council::Decision>(&[
-        "equity create",
-        "equity list",
-        "equity spend",
-        "equity committee",
-        "equity budget",
-        "equity attestors",
-        "market offer",
-        "gov group",
-        "gov hand-over",
-    ]);
-    all.add::<super::chain::draft::Draft>(&["chain draft show", "chain draft sign", "market swap"]);
+    all.add::<super::chain::draft::Draft>(&["chain draft show", "chain draft sign"]);
     all.add::<shares::Shown>(&["equity show"]);
     all.add::<shares::Claimable>(&["equity earnings"]);
     all.add::<Vec<market::Order>>(&["market orders"]);

@@ -97,15 +97,6 @@ impl Request {
     }
 }
 
-pub(crate) const fn parameter(
-    name: &'static str,
-    about: &'static str,
-    default: u64,
-    range: (u64, u64),
-) -> ModuleParameter {
-    ModuleParameter { since: 3, ..crate::point::parameter(name, about, default, range) }
-}
-
 /// Returns F, the number of faulty validators that this many seats tolerate.
 pub fn faulty(seats: usize) -> usize {
     Quorum::new(seats as u32).map_or(0, |quorum| quorum.faulty() as usize)

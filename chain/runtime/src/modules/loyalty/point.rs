@@ -14,15 +14,6 @@ pub const POINT_DECIMALS: u8 = 4;
 /// Upper bound of the parameters that are amounts: 100 billion POINT.
 pub(crate) const MAX_AMOUNT: u64 = 1_000_000_000_000_000;
 
-pub(crate) const fn parameter(
-    name: &'static str,
-    about: &'static str,
-    default: u64,
-    range: (u64, u64),
-) -> ModuleParameter {
-    ModuleParameter { name, about, default, range, since: 2 }
-}
-
 pub(crate) fn point(context: &Context<'_, '_>) -> Outcome<AssetId> {
     context.get(&POINT, &()).ok_or(crate::reserve::Error::NoPoint.into())
 }

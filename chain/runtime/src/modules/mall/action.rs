@@ -211,12 +211,7 @@ pub enum Event {
 impl Event {
     /// Returns the order that a receipt concerns, with its new state.
     pub fn order_in(receipt: &Receipt) -> Option<(u64, OrderState)> {
-        let own = receipt.events.iter().rfind(|event| event.module == MALL_MODULE)?;
-        decode(&own.data).ok().map(|Self::Order { order, state }| (order, state))
-    }
-
-    pub(super) fn emit(&self, context: &mut Context<'_, '_>) {
-        context.emit(NAME.into(), encode(self));
+        events_in(MALL_MODULE, receipt).last().map(|Self::Order { order, state }| (order, state))
     }
 }
 

@@ -5,7 +5,8 @@
 
 use super::action::{Due, Target};
 use super::error::Error;
-use super::rules::{AD_INCOME, AD_PERIOD, AD_PLACES, MAX_CODE, MIN_BID, period_end};
+use super::parameters::{AD_INCOME, AD_PERIOD, AD_PLACES, MIN_BID};
+use super::rules::{MAX_CODE, period_end};
 use super::state::CODES;
 use super::words::{term, word_term, words};
 use super::{catalogue, shops};

@@ -3,7 +3,7 @@
 //! The default outcome of a state runs as a scheduled action, which is never retried. Nothing that it calls may
 //! therefore fail or exceed the work limit, whatever the merchant has done since the order was placed.
 
-use super::action::{Due, Event};
+use super::action::{Due, Event, NAME};
 use super::error::Error;
 use super::order::{
     BOUGHT, Change, DISPUTED, LINES, Line, OPEN, ORDERS, Order, OrderState, Payout, SALES, of_sale, of_shop,
@@ -67,7 +67,7 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
         }
         (order.state, order.deadline_ms) = (state, deadline_ms);
         order.history.push(Change { state, at_ms: context.time.0, note });
-        Event::Order { order: order.id, state }.emit(context);
+        emit(context, NAME, &Event::Order { order: order.id, state });
     }
 
     /// Enters an open state whose length is a parameter.

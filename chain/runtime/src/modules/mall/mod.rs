@@ -9,6 +9,7 @@ mod escrow;
 mod index;
 mod invariants;
 mod order;
+mod parameters;
 mod place;
 mod query;
 mod reports;
@@ -27,11 +28,10 @@ pub use self::ads::{Auction, Bid};
 use self::error::Error;
 pub use self::index::Category;
 pub use self::order::{Change, Delivery, LINES, Line, ORDERS, Order, OrderState, Payout};
+pub use self::parameters::STAKE;
 pub use self::query::{Query, WholeOrder};
 pub use self::reports::{Group, Report};
-pub use self::rules::{
-    DEFAULT_RETURN_DAYS, MAX_LINES, MAX_LISTINGS, MAX_VARIANTS, MIN_GROUP, PAGE_SIZE, STAKE,
-};
+pub use self::rules::{DEFAULT_RETURN_DAYS, MAX_LINES, MAX_LISTINGS, MAX_VARIANTS, MIN_GROUP, PAGE_SIZE};
 pub use self::state::{Attribute, Details, FileHash, PRODUCTS, Product, Ratings, SHOPS, Shop, Stock, Terms};
 pub use self::steps::Party;
 pub use self::storefront::{Offer, OfferedVariant, Results, Search, score};
@@ -45,7 +45,7 @@ impl Module for Mall {
     const NUMBER: u16 = MALL_MODULE;
     const NAME: &'static str = action::NAME;
     const SINCE: u16 = 3;
-    const PARAMETERS: &'static [ModuleParameter] = rules::PARAMETERS;
+    const PARAMETERS: &'static [ModuleParameter] = parameters::ALL;
     const ERRORS: &'static [ResultCode] = Error::ALL;
     const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&SHOPS, &PRODUCTS];
 

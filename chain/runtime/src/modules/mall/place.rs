@@ -8,7 +8,8 @@ use super::escrow::{Escrow, shift};
 use super::order::{
     BOUGHT, Delivery, LAST_ORDER, Line, OPEN, Order, OrderState, PURCHASES, SHOP_ORDERS, of_buyer, of_shop,
 };
-use super::rules::{ACCEPT, FEE, MAX_LINES};
+use super::parameters::{ACCEPT, FEE};
+use super::rules::MAX_LINES;
 use super::state::ITEMS;
 use super::{catalogue, shops};
 use crate::exchange::{Market, within_limit};

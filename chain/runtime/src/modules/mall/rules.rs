@@ -1,8 +1,6 @@
 //! The mall's parameters and limits.
 
 use crate::modules::prelude::*;
-use crate::point::MAX_AMOUNT;
-use crate::wmall::{ONE_WMALL, WMALL_SUPPLY, parameter};
 
 /// Maximum number of lines in an order or a return. With the longest SKUs, they still fit in one transaction.
 pub const MAX_LINES: usize = 1400;
@@ -26,64 +24,6 @@ pub const MAX_RETURN_DAYS: u16 = 365;
 pub const MIN_GROUP: u32 = 20;
 /// Number of products or orders in the response to a query.
 pub const PAGE_SIZE: usize = 24;
-
-const DEADLINES: (u64, u64) = (10, 90 * DAY_S);
-
-/// The stake that an open shop needs.
-pub const STAKE: ModuleParameter =
-    parameter("mall.stake", "A shop's stake, in units of POINT", 10_000_000, (0, MAX_AMOUNT));
-pub(super) const FEE: ModuleParameter =
-    parameter("mall.fee_bps", "The platform's fee on a closed order, in basis points", 200, (0, 2000));
-pub(super) const ACCEPT: ModuleParameter =
-    parameter("mall.accept_s", "Time to accept an order, in seconds", 3 * DAY_S, DEADLINES);
-pub(super) const SHIP: ModuleParameter =
-    parameter("mall.ship_s", "Time to ship an accepted order, in seconds", 7 * DAY_S, DEADLINES);
-pub(super) const DELIVERY: ModuleParameter = parameter(
-    "mall.delivery_s",
-    "Time until a shipped order counts as received, in seconds",
-    14 * DAY_S,
-    DEADLINES,
-);
-pub(super) const REFUND: ModuleParameter =
-    parameter("mall.refund_s", "Time to refund or dispute a return, in seconds", 14 * DAY_S, DEADLINES);
-pub(super) const ARBITRATION: ModuleParameter =
-    parameter("mall.arbitration_s", "Time to rule on a disputed order, in seconds", 14 * DAY_S, DEADLINES);
-pub(super) const REPORT_PERIOD: ModuleParameter =
-    parameter("mall.report_period_s", "Time that one market report covers, in seconds", 7 * DAY_S, DEADLINES);
-pub(super) const REPORT_PRICE: ModuleParameter =
-    parameter("mall.report_price", "Price of a market report, in units of POINT", 500_000, (0, MAX_AMOUNT));
-pub(super) const AD_PERIOD: ModuleParameter = parameter(
-    "mall.ad_period_s",
-    "Time for which advertising is auctioned, in seconds",
-    7 * DAY_S,
-    DEADLINES,
-);
-pub(super) const AD_PLACES: ModuleParameter =
-    parameter("mall.ad_places", "Number of banner slots, and of paid places per keyword", 3, (1, 8));
-pub(super) const MIN_BID: ModuleParameter =
-    parameter("mall.min_bid", "Lowest bid, in units of WMALL", ONE_WMALL, (10, WMALL_SUPPLY));
-pub(super) const AD_INCOME: ModuleParameter = parameter(
-    "mall.ad_income",
-    "1 if winners pay their price as income, 0 if they stake it for the period",
-    0,
-    (0, 1),
-);
-
-pub(super) const PARAMETERS: &[ModuleParameter] = &[
-    STAKE,
-    FEE,
-    ACCEPT,
-    SHIP,
-    DELIVERY,
-    REFUND,
-    ARBITRATION,
-    REPORT_PERIOD,
-    REPORT_PRICE,
-    AD_PERIOD,
-    AD_PLACES,
-    MIN_BID,
-    AD_INCOME,
-];
 
 /// Returns the end of the period that contains `now_ms`. Periods of a week start on Monday at 00:00 UTC.
 pub(super) fn period_end(now_ms: u64, length_ms: u64) -> u64 {

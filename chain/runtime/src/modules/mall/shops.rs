@@ -2,7 +2,7 @@
 
 use super::error::Error;
 use super::order::OPEN;
-use super::rules::STAKE;
+use super::parameters::STAKE;
 use super::state::{Ratings, SHOPS, Shop, Terms};
 use crate::members::{self, MEMBERS, Member};
 use crate::modules::prelude::*;

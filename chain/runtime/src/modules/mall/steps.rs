@@ -4,7 +4,7 @@ use super::action::{Step, Units};
 use super::error::Error;
 use super::escrow::{Escrow, shift};
 use super::order::OrderState::{self, Accepted, Closed, Disputed, Placed, Received, Returning, Shipped};
-use super::rules::{ARBITRATION, DELIVERY, REFUND, SHIP};
+use super::parameters::{ARBITRATION, DELIVERY, REFUND, SHIP};
 use super::state::{SHOPS, Shop};
 use super::{catalogue, index, place, shops};
 use crate::members::{self, Right, Role};

@@ -1,16 +1,10 @@
 //! Command-line arguments that identify an account or its signing key.
 
-use std::path::{Path, PathBuf};
+use wmall_chain_api::{ChainApiClient, parse_public_key};
+use wmall_chain_runtime::{account_name, wmall};
+use wmall_ledger::{BadAddress, fee_pot};
 
-use clap::Args;
-use wmall_chain_api::{ChainApiClient, Hex, KeyFile, parse_public_key};
-use wmall_chain_runtime::{points, reserve, settlement, wmall};
-use wmall_client::ChainClient;
-use wmall_ledger::{AccountId, BadAddress, fee_pot, held, pot};
-
-use crate::exit::{Failure, Outcome};
-
-const ASSETS_MODULE: u16 = 1;
+use crate::cmd::prelude::*;
 
 /// The option that selects the signing key.
 #[derive(Debug, Args)]
@@ -49,29 +43,10 @@ pub(crate) fn parse_account(text: &str) -> Result<AccountOf, String> {
     }
 }
 
-/// Returns the name of an account in which the ledger keeps units for others. No key can spend from it.
-fn escrow_name(id: AccountId) -> Option<String> {
-    let all = [
-        (held(), "(holds)"),
-        (pot(ASSETS_MODULE, "scheduled"), "(scheduled transfers)"),
-        (points::members_account(), "(member numbers)"),
-        (reserve::basket_account(), "(basket)"),
-        (settlement::deposits_account(), "(deposits)"),
-        (reserve::withdrawals_account(), "(withdrawals)"),
-    ];
-    let of_wmall =
-        wmall::module_accounts().into_iter().find(|(account, _)| *account == id && id != wmall::treasury());
-    let of_wmall = of_wmall.map(|(_, name)| format!("({})", name.trim_start_matches("the ")));
-    all.into_iter().find_map(|(account, name)| (account == id).then(|| name.into())).or(of_wmall)
-}
-
 /// Returns the address of an account, or its name if it belongs to the ledger.
 pub(crate) fn address(id: impl Into<Hex>) -> String {
     let id = AccountId(id.into().0);
-    let of_income = [(fee_pot(), "(fees)"), (wmall::treasury(), "(treasury)")]
-        .into_iter()
-        .find(|(account, _)| *account == id);
-    escrow_name(id).or(of_income.map(|(_, name)| name.into())).unwrap_or_else(|| id.address())
+    account_name(&id).map_or_else(|| id.address(), |name| format!("({})", name.trim_start_matches("the ")))
 }
 
 /// An account that is to receive funds or rights.
@@ -95,9 +70,12 @@ impl Recipient {
     /// Returns the account. Rejects an escrow account of the ledger, and hexadecimal digits that are a public key
     /// which the chain knows.
     pub(crate) async fn checked(self, chain: &ChainClient) -> Outcome<AccountId> {
-        if let Some(name) = escrow_name(self.id) {
-            let why =
-                format!("this is the ledger's own account {name}, from which nothing sent can be recovered");
+        if let Some(name) =
+            account_name(&self.id).filter(|_| ![fee_pot(), wmall::treasury()].contains(&self.id))
+        {
+            let why = format!(
+                "this is the ledger's own account ({name}), from which nothing sent can be recovered"
+            );
             return Err(Failure::usage(why).hint("nothing was sent; use the payee's address"));
         }
         let owner = AccountId::of(&self.id.0);

@@ -2,14 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use clap::Args;
 use futures_util::{StreamExt, stream};
 use wmall_chain_runtime::issuers::AssetInfo;
 use wmall_chain_runtime::{Part, Style, description};
-use wmall_client::{ChainClient, PlanError};
-use wmall_ledger::{AssetId, Body};
+use wmall_client::PlanError;
 
-use crate::exit::{Failure, Outcome};
+use crate::cmd::prelude::*;
 pub(crate) use wmall_chain_api::show_amount;
 
 /// Maximum number of assets whose symbols one command looks up. Further ones are shown by id.

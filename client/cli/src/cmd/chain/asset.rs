@@ -1,27 +1,22 @@
 //! `wmall asset`: creates assets, and issues, burns and lists them.
 
-use clap::{ArgGroup, Subcommand};
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
-use serde_json::json;
-use wmall_chain_api::Hex;
+use clap::ArgGroup;
+use serde::Deserialize;
 use wmall_chain_runtime::assets::{self, MAX_DECIMALS};
 use wmall_chain_runtime::{issuers, payments};
-use wmall_client::ChainClient;
 use wmall_ledger::AssetTerms;
-use wmall_ledger::json::{Decimal, MaybeDecimal};
+use wmall_ledger::json::MaybeDecimal;
 
 use super::account::{Recipient, address};
 use super::amount::{AmountArgs, AssetOf, parse_amount, parse_symbol, show_amount};
 use super::payment::{NoteArgs, pay};
 use super::transaction::{ExecuteArgs, execute};
-use crate::cmd::context::Context;
-use crate::exit::{Failure, Outcome};
-use crate::output::{Listing, printable};
+use crate::cmd::prelude::*;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum AssetCommand {
     /// Create an asset, with your account as its issuer.
+    #[command(after_help = "wmall asset create --key shop.key TEA --decimals 2 --cap 1000000")]
     Create {
         /// Unique symbol: 2 to 12 letters and digits, starting with a letter.
         #[arg(value_parser = parse_symbol)]
@@ -42,6 +37,7 @@ pub(crate) enum AssetCommand {
         execute: ExecuteArgs,
     },
     /// As the issuer, credit new units to an account.
+    #[command(after_help = "wmall asset issue --key shop.key TEA $ACCOUNT --amount 25")]
     Issue {
         /// Symbol or id of the asset.
         asset: AssetOf,
@@ -55,6 +51,7 @@ pub(crate) enum AssetCommand {
         execute: ExecuteArgs,
     },
     /// Destroy units from your own balance.
+    #[command(after_help = "wmall asset burn --key shop.key TEA --amount 2.50")]
     Burn {
         /// Symbol or id of the asset.
         asset: AssetOf,
@@ -65,6 +62,7 @@ pub(crate) enum AssetCommand {
     },
     /// As the issuer, hand an asset over, give it a symbol, or freeze an account.
     #[command(group = ArgGroup::new("change").required(true))]
+    #[command(after_help = "wmall asset set --key shop.key TEA --issuer $ACCOUNT")]
     Set {
         /// Symbol or id of the asset.
         asset: AssetOf,
@@ -84,8 +82,10 @@ pub(crate) enum AssetCommand {
         execute: ExecuteArgs,
     },
     /// List all assets, as one validator reports them.
+    #[command(after_help = "wmall asset ls")]
     Ls,
     /// Show an asset, verified by a proof.
+    #[command(after_help = "wmall asset show TEA")]
     Show {
         /// Symbol or id of the asset.
         asset: AssetOf,

@@ -1,15 +1,10 @@
 //! Defines and dispatches the subcommands of `wmall chain`.
 
 use std::io::Read;
-use std::path::{Path, PathBuf};
 
-use clap::Subcommand;
-use schemars::JsonSchema;
-use serde::Serialize;
-use wmall_chain_api::{Hex, KeyFile};
 use wmall_chain_runtime::records::{MAX_DATA, Record};
-use wmall_client::{ChainClient, IngestedFile};
-use wmall_ledger::{AssetId, Transaction, decode, show_key};
+use wmall_client::IngestedFile;
+use wmall_ledger::{Transaction, decode, show_key};
 
 use super::account::{AccountOf, SignArgs, id_of, load, parse_account};
 use super::amount::{AssetOf, Labels};
@@ -24,10 +19,7 @@ use super::token::{self, TokenArgs};
 use super::transaction::{self, ExecuteArgs, SendArgs};
 use super::verify::{self, VerifyArgs};
 use super::{export, status};
-use crate::cmd::context::Context;
-use crate::cmd::files::read;
-use crate::exit::{Failure, Outcome};
-use crate::output::table;
+use crate::cmd::prelude::*;
 use crate::progress::Shown;
 
 #[derive(Debug, Subcommand)]
@@ -35,8 +27,10 @@ pub(crate) enum ChainCommand {
     /// Show the state of the chain and of each validator.
     ///
     /// Exits with 4 if the chain has halted.
+    #[command(after_help = "wmall chain status")]
     Status,
     /// Save a final block with its proof, for `chain verify`.
+    #[command(after_help = "wmall chain export --height 1000 -O proofs")]
     Export {
         /// Height of the block to export.
         #[arg(long)]
@@ -48,6 +42,7 @@ pub(crate) enum ChainCommand {
     /// Verify a range of blocks.
     ///
     /// Checks that every block is available, is proven final and links to the previous block.
+    #[command(after_help = "wmall chain audit --from 1 --to 1000")]
     Audit {
         /// Height of the first block to check.
         #[arg(long, default_value_t = 1)]
@@ -64,18 +59,22 @@ pub(crate) enum ChainCommand {
     ///
     /// Starting from the genesis, checks the block's transactions, its receipts, its position in the chain
     /// and the validators' signatures. With --proof, checks a file from the explorer and prints what it proves.
+    #[command(after_help = "wmall chain verify --height 1000 --from proofs --tx $TX")]
     Verify(VerifyArgs),
     /// List the validators of the current epoch.
     #[command(visible_alias = "validators")]
+    #[command(after_help = "wmall chain seats")]
     Seats,
     /// Transfer an asset to another account.
     ///
     /// By default, returns once the transfer is final and its proof has been verified.
+    #[command(after_help = "wmall chain transfer --key alice.key $ACCOUNT 100")]
     Transfer(TransferArgs),
     /// Reserve an amount for a payee, who can then capture or void it.
     #[command(subcommand)]
     Hold(HoldCommand),
     /// Show the payment that used a reference, verified by a proof.
+    #[command(after_help = "wmall chain reference alice.key order-17")]
     Reference {
         /// Address, id or key file of the account that sent the payment.
         #[arg(value_parser = parse_account)]
@@ -84,6 +83,7 @@ pub(crate) enum ChainCommand {
         reference: String,
     },
     /// Store a file of up to 64 KiB on the chain, as a record under a topic.
+    #[command(after_help = "wmall chain record --key alice.key --topic invoices invoice.json")]
     Record {
         /// Topic to store the record under, 1 to 64 bytes long.
         #[arg(long)]
@@ -97,6 +97,7 @@ pub(crate) enum ChainCommand {
     ///
     /// Returns once all records are final. After an interruption, run it again: records that are already on
     /// the chain are not resent. Requires a validator that keeps a transaction index.
+    #[command(after_help = "wmall chain ingest --key alice.key --check blk00000.dat")]
     Ingest {
         #[command(flatten)]
         sign: SignArgs,
@@ -111,6 +112,7 @@ pub(crate) enum ChainCommand {
     #[command(subcommand)]
     Draft(super::draft::DraftCommand),
     /// Send a transaction that was signed elsewhere.
+    #[command(after_help = "wmall chain submit transaction.bin --until ordered")]
     Submit {
         /// File that contains the signed transaction, such as a council decision.
         file: PathBuf,
@@ -121,16 +123,19 @@ pub(crate) enum ChainCommand {
         send: SendArgs,
     },
     /// Show an account's balances, verified by a proof.
+    #[command(after_help = "wmall chain account alice.key")]
     Account {
         /// Address, id or key file of the account.
         #[arg(value_parser = parse_account)]
         account: AccountOf,
     },
     /// List the final transactions of an account or a topic.
+    #[command(after_help = "wmall chain history --topic invoices --follow")]
     History(HistoryArgs),
     /// List every change to an account's balance.
     ///
     /// The list is proven to be complete. Requires a validator that keeps a transaction index.
+    #[command(after_help = "wmall chain statement alice.key --asset 0")]
     Statement {
         /// Address, id or key file of the account.
         #[arg(value_parser = parse_account)]
@@ -142,6 +147,7 @@ pub(crate) enum ChainCommand {
     /// Show whether a transaction is pending, ordered, final, dropped, expired or unknown.
     ///
     /// A final transaction is shown with its sender, action, events and result.
+    #[command(after_help = "wmall chain tx $TX")]
     Tx {
         /// Id of the transaction.
         id: Hex,
@@ -150,6 +156,7 @@ pub(crate) enum ChainCommand {
         out: Option<PathBuf>,
     },
     /// Show a block and the ids of its transactions.
+    #[command(after_help = "wmall chain block 1000")]
     Block {
         /// Height of the block. [default: the latest block]
         height: Option<u64>,
@@ -166,6 +173,9 @@ pub(crate) enum ChainCommand {
     /// Sign a statement that a new validator is ready to join.
     ///
     /// The council passes the resulting file to `chain council seats --add`.
+    #[command(
+        after_help = "wmall chain ready --key validator.key --address validator-5.example.net:7700 --out validator-5.ready"
+    )]
     Ready {
         /// The validator's key file, as created by `validator init`.
         #[arg(long, value_name = "FILE")]
@@ -180,11 +190,15 @@ pub(crate) enum ChainCommand {
     /// Create a token for remote access to a validator's RPC interface.
     ///
     /// Prints the token once, and adds its hash to the validator's token file.
+    #[command(after_help = "wmall chain token /etc/wmall/tokens gateway")]
     Token(TokenArgs),
     /// Create a new chain that is archived in this cluster.
     ///
     /// Generates the genesis and the key, identity and configuration of every validator, and creates the
     /// archive buckets. Requires the admin role.
+    #[command(
+        after_help = "wmall chain init --dir net --validator v1=v1:7600 --validator v2=v2:7600 --validator v3=v3:7600 --validator v4=v4:7600"
+    )]
     Init(ChainInitArgs),
     /// Assemble the genesis of a new chain whose members each keep their own keys.
     #[command(subcommand)]

@@ -1,32 +1,24 @@
 //! `wmall chain draft`: transactions that need several signatures, such as swaps and those of the foundation.
 
-use std::path::{Path, PathBuf};
-
-use clap::Subcommand;
-use schemars::JsonSchema;
-use serde::Serialize;
 use serde_json::Value;
-use wmall_chain_api::{Hex, KeyFile};
 use wmall_chain_runtime::{decode_act, shielded, wmall};
-use wmall_client::{ChainClient, SigningAs};
-use wmall_ledger::json::Decimal;
-use wmall_ledger::{AccountId, AssetId, Transaction, Unsigned, decode, encode, show_key};
+use wmall_client::SigningAs;
+use wmall_ledger::{Transaction, Unsigned, decode, encode, show_key};
 
 use super::account::{SignArgs, load};
 use super::amount::Labels;
-use crate::cmd::context::Context;
-use crate::cmd::files::{read, replace};
-use crate::exit::{Failure, Outcome};
-use crate::output::{printable, time};
+use crate::cmd::prelude::*;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum DraftCommand {
     /// Show what a draft does, and who has signed it.
+    #[command(after_help = "wmall chain draft show swap.bin")]
     Show {
         /// File that a command with --draft has written.
         file: PathBuf,
     },
     /// Add your signature to a draft. Read it with `chain draft show` first: it can spend from your account.
+    #[command(after_help = "wmall chain draft sign swap.bin --key bob.key")]
     Sign {
         #[command(flatten)]
         sign: SignArgs,

@@ -5,20 +5,13 @@
 //! certified checkpoint. `epochs.bin` contains the checkpoints that lead from the genesis to the validator
 //! set that signed it.
 
-use std::path::{Path, PathBuf};
-
-use schemars::JsonSchema;
-use serde::Serialize;
 use wmall_archive::FinalBlock;
-use wmall_chain_api::{GenesisFiles, Hex};
-use wmall_client::ChainClient;
+use wmall_chain_api::GenesisFiles;
 use wmall_ledger::{CertifiedCheckpoint, LightClient, decode, encode};
 use wmall_rbft::{ChainId, Digest, Epoch, Zip215};
 
-use crate::cmd::context::Context;
-use crate::cmd::files::{create_directory, read};
-use crate::exit::{Failure, Outcome};
-use crate::output::line;
+use crate::cmd::files::create_directory;
+use crate::cmd::prelude::*;
 use crate::progress::Shown;
 
 const EPOCHS: &str = "epochs.bin";

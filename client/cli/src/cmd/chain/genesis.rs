@@ -1,12 +1,7 @@
 //! `wmall chain genesis`: creates, extends and verifies a genesis directory.
 
-use std::path::PathBuf;
-
-use clap::Subcommand;
-use schemars::JsonSchema;
-use serde::Serialize;
 use wmall_chain_api::{
-    ArchiveEntry, ArchiveRuleEntry, AssetEntry, ChainFile, CouncilEntry, GenesisFiles, Hex, PredecessorEntry,
+    ArchiveEntry, ArchiveRuleEntry, AssetEntry, ChainFile, CouncilEntry, GenesisFiles, PredecessorEntry,
 };
 use wmall_chain_runtime::Sections;
 use wmall_chain_runtime::channels::{self, channel_name};
@@ -14,13 +9,12 @@ use wmall_ledger::{Genesis, NEWEST_PROTOCOL, Predecessor};
 use wmall_proto::BucketName;
 
 use super::account::{load, parse_key};
-use crate::cmd::context::Context;
-use crate::exit::{Failure, Outcome};
-use crate::output::line;
+use crate::cmd::prelude::*;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum GenesisCommand {
     /// Create a genesis directory for the founding members to pass around.
+    #[command(after_help = "wmall chain genesis new --dir genesis --council $KEY --archive")]
     New {
         /// Genesis directory to create.
         #[arg(long)]
@@ -54,6 +48,9 @@ pub(crate) enum GenesisCommand {
         protocol: ProtocolArg,
     },
     /// Add a validator to the genesis, signed with the validator's key.
+    #[command(
+        after_help = "wmall chain genesis add --dir genesis --key validator.key --address validator-1.example.net:7700"
+    )]
     Add {
         /// Genesis directory, as created by `chain genesis new`.
         #[arg(long)]
@@ -68,6 +65,7 @@ pub(crate) enum GenesisCommand {
     /// Verify a genesis directory and print the chain id.
     ///
     /// Every member must get the same chain id.
+    #[command(after_help = "wmall chain genesis verify --dir genesis")]
     Verify {
         /// Genesis directory to verify.
         #[arg(long)]

@@ -1,21 +1,15 @@
 //! `wmall chain history` and `wmall chain statement`.
 
-use clap::Args;
-use schemars::JsonSchema;
-use serde::Serialize;
-use wmall_chain_api::{Bytes, EntryView, Hex, PlaceView, Subject};
+use wmall_chain_api::{Bytes, EntryView, PlaceView, Subject};
 use wmall_chain_runtime::records::Record;
 use wmall_chain_runtime::{Change, Description, Style, description};
-use wmall_client::ChainClient;
-use wmall_ledger::{AccountId, AssetId, Receipt, Transaction, decode};
+use wmall_ledger::{Receipt, Transaction, decode};
 
 use super::account::{AccountOf, address, id_of, parse_account};
 use super::amount::Labels;
 use super::receipt::no_payment;
-use crate::cmd::context::Context;
-use crate::exit::{Failure, Outcome};
+use crate::cmd::prelude::*;
 use crate::format::Format;
-use crate::output::{line, table, time};
 
 /// Selects the account or topic whose transactions are listed.
 #[derive(Debug, Args)]

@@ -1,29 +1,20 @@
 //! `wmall chain hold`: reserves an amount for a payee, and settles it.
 
-use std::time::Duration;
-
-use clap::Subcommand;
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
-use serde_json::json;
-use wmall_chain_api::Hex;
+use serde::Deserialize;
 use wmall_chain_runtime::payments::{Act, OpenHold};
-use wmall_client::ChainClient;
-use wmall_ledger::AssetId;
-use wmall_ledger::json::Decimal;
 
 use super::account::{AccountOf, Recipient, address, id_of, parse_account};
 use super::amount::{AmountArgs, AssetOf, Labels};
 use super::payment::{NoteArgs, pay};
 use super::transaction::{ExecuteArgs, execute};
-use crate::cmd::context::Context;
-use crate::cmd::parse::parse_duration;
-use crate::exit::{Failure, Outcome};
-use crate::output::{Listing, time};
+use crate::cmd::prelude::*;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum HoldCommand {
     /// Reserve an amount for a payee, and print the hold's id.
+    #[command(
+        after_help = "wmall chain hold place --key alice.key $ACCOUNT --asset TEA --amount 10 --ttl 2h"
+    )]
     Place {
         /// Address or id of the payee.
         to: Recipient,
@@ -42,6 +33,7 @@ pub(crate) enum HoldCommand {
     },
     /// As the payee, take all or part of a hold. The payer gets the rest back.
     #[command(mut_group("AmountArgs", |group| group.required(false)))]
+    #[command(after_help = "wmall chain hold capture --key shop.key 1")]
     Capture {
         /// Id of the hold. Without a quantity, all of it is captured.
         hold: u64,
@@ -51,6 +43,7 @@ pub(crate) enum HoldCommand {
         execute: ExecuteArgs,
     },
     /// As the payee, give a hold back to the payer.
+    #[command(after_help = "wmall chain hold void --key shop.key 1")]
     Void {
         /// Id of the hold.
         hold: u64,
@@ -58,11 +51,13 @@ pub(crate) enum HoldCommand {
         execute: ExecuteArgs,
     },
     /// Show an open hold, verified by a proof.
+    #[command(after_help = "wmall chain hold show 1")]
     Show {
         /// Id of the hold.
         hold: u64,
     },
     /// List the open holds, as one validator reports them.
+    #[command(after_help = "wmall chain hold ls alice.key")]
     Ls {
         /// List only the holds that this account pays or receives: an address, id or key file.
         #[arg(value_parser = parse_account)]

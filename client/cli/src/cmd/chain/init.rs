@@ -7,12 +7,9 @@
 use std::collections::BTreeSet;
 use std::error::Error;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::path::{Path, PathBuf};
-use std::time::Duration;
 
-use clap::Args;
 use wmall_chain::{RawConfig, RpcConfig};
-use wmall_chain_api::{ArchiveEntry, ArchiveRuleEntry, ChainFile, CouncilEntry, GenesisFiles, Hex, KeyFile};
+use wmall_chain_api::{ArchiveEntry, ArchiveRuleEntry, ChainFile, CouncilEntry, GenesisFiles};
 use wmall_chain_runtime::channels::channel_name;
 use wmall_client::{ChainConfig, Client, ClientConfig};
 use wmall_devnet::{make_buckets, write_validator};
@@ -22,12 +19,10 @@ use wmall_transport::Identity;
 
 use super::account::{load, parse_key};
 use super::genesis::ProtocolArg;
-use crate::cmd::context::Context;
 use crate::cmd::files::create_directory;
 use crate::cmd::nodes::cluster_init::second_port;
 use crate::cmd::nodes::join;
-use crate::exit::{Failure, Outcome};
-use crate::output::line;
+use crate::cmd::prelude::*;
 
 /// Arguments of `chain init`.
 #[derive(Debug, Args)]

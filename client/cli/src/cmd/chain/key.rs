@@ -1,15 +1,9 @@
 //! `wmall chain key`: creates and shows account keys, and exports and imports passphrase-encrypted copies.
 
-use std::path::PathBuf;
-
-use clap::{Args, Subcommand};
-use schemars::JsonSchema;
-use serde::Serialize;
-use wmall_chain_api::{Hex, KeyFile, SealError};
+use wmall_chain_api::SealError;
 
 use super::account::load;
-use crate::cmd::context::Context;
-use crate::exit::{Failure, Outcome};
+use crate::cmd::prelude::*;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum KeyCommand {

@@ -13,6 +13,7 @@ pub(crate) mod hold;
 pub(crate) mod init;
 pub(crate) mod key;
 pub(crate) mod payment;
+pub(crate) mod prelude;
 pub(crate) mod receipt;
 pub(crate) mod status;
 mod token;

@@ -1,21 +1,14 @@
 //! `wmall chain transfer` and `wmall chain reference`, and the handling of memos and references.
 
-use std::time::Duration;
-
-use clap::Args;
 use wmall_chain_runtime::assets;
 use wmall_chain_runtime::payments::{Act, Note, REFERENCE_USED};
 use wmall_chain_runtime::points::ENTRIES;
-use wmall_client::ChainClient;
-use wmall_ledger::{AccountId, Body};
 
 use super::account::Recipient;
 use super::amount::{AmountArgs, AssetOf};
 use super::receipt;
 use super::transaction::{self, ExecuteArgs};
-use crate::cmd::context::Context;
-use crate::cmd::parse::parse_duration;
-use crate::exit::{Failure, Outcome};
+use crate::cmd::prelude::*;
 
 /// The text that accompanies a payment. It needs protocol 2.
 #[derive(Debug, Args)]

@@ -1,21 +1,16 @@
 //! Shows a final transaction with its result.
 
-use schemars::JsonSchema;
-use serde::Serialize;
 use serde_json::Value;
-use wmall_chain_api::{DecodedEvent, Hex, TransactionState};
+use wmall_chain_api::{DecodedEvent, TransactionState};
 use wmall_chain_runtime::gov::proposed_in;
 use wmall_chain_runtime::records::Record;
 use wmall_chain_runtime::{decode_act, description, explain, first_use, mall, points, result_code};
-use wmall_client::ChainClient;
 use wmall_ledger::{Event, FinalReceipt, HoldState, LedgerEvent, Unsigned};
 
 use super::account::address;
 use super::amount::Labels;
-use crate::cmd::context::Context;
-use crate::exit::{Failure, Outcome};
+use crate::cmd::prelude::*;
 use crate::format::Format;
-use crate::output::time;
 
 /// The number of the module `members`.
 const FIRST_POINTS_MODULE: u16 = 8;

@@ -1,13 +1,9 @@
 //! `chain status`: the state of the chain and of each validator.
 
-use schemars::JsonSchema;
-use serde::Serialize;
 use wmall_chain_api::StatusView;
-use wmall_client::{ChainClient, chain_health, halt_of};
+use wmall_client::{chain_health, halt_of};
 
-use crate::cmd::context::Context;
-use crate::exit::{Failure, Outcome};
-use crate::output::table;
+use crate::cmd::prelude::*;
 
 /// State of the chain, combined from all validators that respond.
 #[derive(Serialize, JsonSchema)]

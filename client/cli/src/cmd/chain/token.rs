@@ -1,14 +1,8 @@
 //! `wmall chain token`.
 
-use std::path::PathBuf;
-
-use clap::{Args, ValueEnum};
 use wmall_chain_api::{Token, TokenRole};
-use wmall_ledger::AccountId;
 
-use crate::cmd::context::Context;
-use crate::exit::{Failure, Outcome};
-use crate::output::line;
+use crate::cmd::prelude::*;
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
 enum Role {

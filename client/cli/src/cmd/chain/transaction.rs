@@ -1,24 +1,17 @@
 //! Sends transactions and reports their outcome.
 
 use std::io::Write;
-use std::path::{Path, PathBuf};
 
-use clap::{Args, ValueEnum};
-use schemars::JsonSchema;
-use serde::Serialize;
-use wmall_chain_api::{Hex, KeyFile, Stage, TransactionState};
+use wmall_chain_api::{Stage, TransactionState};
 use wmall_chain_runtime::payments::Referenced;
 use wmall_chain_runtime::records::Record;
-use wmall_client::{Acknowledged, ChainClient, Plan, PlanError, Provable};
-use wmall_ledger::{AccountId, Body, Transaction, Unsigned};
+use wmall_client::{Acknowledged, Plan, PlanError, Provable};
+use wmall_ledger::{Transaction, Unsigned};
 
 use super::account::{SignArgs, load, load_for};
 use super::amount::with_amounts;
 use super::{draft, receipt};
-use crate::cmd::context::Context;
-use crate::cmd::files::{read, replace};
-use crate::exit::{Failure, Outcome};
-use crate::output::time;
+use crate::cmd::prelude::*;
 
 /// Options shared by the commands that send a transaction.
 #[derive(Debug, Args)]

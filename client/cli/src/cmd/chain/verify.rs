@@ -1,19 +1,12 @@
 //! `wmall chain verify`: checks an exported block or a proof file offline.
 
 use std::io::Read;
-use std::path::{Path, PathBuf};
 
-use clap::Args;
-use schemars::JsonSchema;
-use serde::Serialize;
-use serde_json::{Value, json};
-use wmall_chain_api::Hex;
+use serde_json::Value;
 use wmall_client::{Proven, verify_proof_file};
 
 use super::export::{self, Trust, VerifiedBlock};
-use crate::cmd::context::Context;
-use crate::exit::{Failure, Outcome};
-use crate::output::time;
+use crate::cmd::prelude::*;
 
 const MAX_PROOF_FILE: u64 = 32 << 20;
 

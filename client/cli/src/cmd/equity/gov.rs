@@ -1,24 +1,14 @@
 //! `wmall gov`: locked WMALL, candidates, elections and proposals.
 
-use std::path::{Path, PathBuf};
-
-use clap::{Subcommand, ValueEnum};
 use wmall_chain_runtime::gov::{Act, Association, Contender, Node};
-use wmall_client::ChainClient;
 use wmall_ledger::{decode, encode, show_key};
 use wmall_proto::Address;
 
 use super::proposals::{self, MotionArgs};
 use super::units::{parse_wmall, wmall};
-use crate::cmd::chain::account::{Recipient, SignArgs, load};
-use crate::cmd::chain::council::propose;
 use crate::cmd::chain::draft::check_replaceable;
-use crate::cmd::chain::transaction::{ExecuteArgs, execute};
-use crate::cmd::context::Context;
-use crate::cmd::files::{read, replace};
-use crate::cmd::loyalty::merchant::{MerchantOf, fields};
-use crate::exit::{Failure, Outcome};
-use crate::output::{table, time};
+use crate::cmd::chain::prelude::*;
+use crate::cmd::loyalty::merchant::MerchantOf;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Choice {
@@ -29,8 +19,10 @@ pub(crate) enum Choice {
 #[derive(Debug, Subcommand)]
 pub(crate) enum GovCommand {
     /// Show the seats, the candidates and the election, as one validator reports them.
+    #[command(after_help = "wmall gov show")]
     Show,
     /// As a member, lock or unlock WMALL. Unlocked WMALL returns after some weeks.
+    #[command(after_help = "wmall gov lock --total 250000 --key shop.key")]
     Lock {
         /// The WMALL that is locked from now on, in total. 0 unlocks all.
         #[arg(long, value_name = "AMOUNT", value_parser = parse_wmall)]
@@ -39,11 +31,15 @@ pub(crate) enum GovCommand {
         execute: ExecuteArgs,
     },
     /// Show a member's locked WMALL and voting weight, as one validator reports them.
+    #[command(after_help = "wmall gov power shop.key")]
     Power {
         /// Address or key file of the member, or the symbol of its points.
         member: MerchantOf,
     },
     /// With a node's key, state that the node runs for a member.
+    #[command(
+        after_help = "wmall gov ready --key validator.key --member $ACCOUNT --address v5.example.net:7500 --out node.bin"
+    )]
     Ready {
         #[command(flatten)]
         sign: SignArgs,
@@ -58,6 +54,7 @@ pub(crate) enum GovCommand {
         out: PathBuf,
     },
     /// As a member, stand for election with a node, and lock the stake.
+    #[command(after_help = "wmall gov stand node.bin --key shop.key")]
     Stand {
         /// The node's statement, from `gov ready`.
         file: PathBuf,
@@ -65,6 +62,7 @@ pub(crate) enum GovCommand {
         execute: ExecuteArgs,
     },
     /// As a merchant, have the validators accept your node as a follower.
+    #[command(after_help = "wmall gov follow node.bin --key shop.key")]
     Follow {
         /// The node's statement, from `gov ready`.
         file: PathBuf,
@@ -72,11 +70,13 @@ pub(crate) enum GovCommand {
         execute: ExecuteArgs,
     },
     /// As a candidate, withdraw and give up your seat.
+    #[command(after_help = "wmall gov retire --key shop.key")]
     Retire {
         #[command(flatten)]
         execute: ExecuteArgs,
     },
     /// Approve up to 21 candidates in the open election. This replaces your earlier ballot.
+    #[command(after_help = "wmall gov elect TEA NOODLE $ACCOUNT --key shop.key")]
     Elect {
         /// Address of each candidate, or the symbol of its points.
         #[arg(required = true)]
@@ -85,6 +85,7 @@ pub(crate) enum GovCommand {
         execute: ExecuteArgs,
     },
     /// Open a vote on decisions or on a text, and pay the deposit.
+    #[command(after_help = "wmall gov propose decision.bin --title Admission --key shop.key")]
     Propose {
         #[command(flatten)]
         motion: MotionArgs,
@@ -92,11 +93,13 @@ pub(crate) enum GovCommand {
         execute: ExecuteArgs,
     },
     /// List the proposals as one validator reports them, or show one, verified by a proof.
+    #[command(after_help = "wmall gov proposals 3")]
     Proposals {
         /// Id of the proposal to show.
         id: Option<u64>,
     },
     /// Vote on a proposal. This replaces your earlier vote.
+    #[command(after_help = "wmall gov vote 3 yes --key shop.key")]
     Vote {
         /// Id of the proposal.
         proposal: u64,
@@ -106,20 +109,20 @@ pub(crate) enum GovCommand {
         execute: ExecuteArgs,
     },
     /// Draft a decision that puts a member into a controlling group, which votes as one.
+    #[command(after_help = "wmall gov group TEA Teahouses --out decision.bin")]
     Group {
         /// Address of the member, or the symbol of its points.
         member: MerchantOf,
         /// Name of the group. Omit it to take the member out of its group.
         group: Option<String>,
-        /// File to write the draft decision to.
-        #[arg(long, value_name = "FILE")]
-        out: PathBuf,
+        #[command(flatten)]
+        out: DecisionFile,
     },
     /// Draft the council decision that hands its powers to the association. This cannot be undone.
+    #[command(after_help = "wmall gov hand-over --out decision.bin")]
     HandOver {
-        /// File to write the draft decision to.
-        #[arg(long, value_name = "FILE")]
-        out: PathBuf,
+        #[command(flatten)]
+        out: DecisionFile,
     },
 }
 

@@ -1,24 +1,13 @@
 //! `wmall market`: limit orders, swaps, and trades with the treasury.
 
-use std::path::PathBuf;
-use std::time::Duration;
-
-use clap::{Args, Subcommand};
 use wmall_chain_runtime::market::{
     Act, Auction, Book, Commission, Level, Offer, Order, Quantity, Side, Terms,
 };
-use wmall_client::{ChainClient, Trade};
-use wmall_runtime::human::parse_duration;
+use wmall_client::Trade;
 
 use super::units::{parse_price, parse_wmall, price, trimmed, wmall};
-use crate::cmd::chain::account::{AccountOf, Recipient, id_of, parse_account};
-use crate::cmd::chain::amount::{AssetOf, Labels, parse_amount};
-use crate::cmd::chain::council::propose;
-use crate::cmd::chain::transaction::{ExecuteArgs, execute};
-use crate::cmd::context::Context;
-use crate::cmd::loyalty::merchant::{fields, name_of, parse_percent, parse_point};
-use crate::exit::{Failure, Outcome};
-use crate::output::{table, time};
+use crate::cmd::chain::prelude::*;
+use crate::cmd::loyalty::merchant::{parse_percent, parse_point};
 
 #[derive(Debug, Args)]
 pub(crate) struct OrderArgs {
@@ -64,10 +53,13 @@ pub(crate) struct TreasuryArgs {
 #[derive(Debug, Subcommand)]
 pub(crate) enum MarketCommand {
     /// Place an order to buy for POINT. Its id is that of its hold.
+    #[command(after_help = "wmall market buy WMALL --amount 1000 --price 0.25 --key alice.key")]
     Buy(OrderArgs),
     /// Place an order to sell for POINT. Its id is that of its hold.
+    #[command(after_help = "wmall market sell TEA --amount 500 --price 0.011 --valid-for 7d --key alice.key")]
     Sell(OrderArgs),
     /// Cancel what is left of an order.
+    #[command(after_help = "wmall market cancel 17 --key alice.key")]
     Cancel {
         /// Id of the order.
         order: u64,
@@ -75,17 +67,22 @@ pub(crate) enum MarketCommand {
         execute: ExecuteArgs,
     },
     /// List an account's open orders, as one validator reports them.
+    #[command(after_help = "wmall market orders alice.key")]
     Orders {
         /// Address, id or key file of the account.
         #[arg(value_parser = parse_account)]
         account: AccountOf,
     },
     /// Show an order book and its last auctions, as one validator reports them.
+    #[command(after_help = "wmall market book WMALL")]
     Book {
         /// Symbol of WMALL or of a merchant's points.
         asset: AssetOf,
     },
     /// Draft a swap of two assets, which the other party signs with `chain draft sign`. Needs --draft.
+    #[command(
+        after_help = "wmall market swap $ACCOUNT --give 1000 WMALL --take 250 POINT --draft swap.bin --key alice.key"
+    )]
     Swap {
         /// Address of the other party.
         with: Recipient,
@@ -102,12 +99,18 @@ pub(crate) enum MarketCommand {
         execute: ExecuteArgs,
     },
     /// Show the treasury's prices for WMALL, as one validator reports them.
+    #[command(after_help = "wmall market treasury")]
     Treasury,
     /// Buy WMALL from the treasury.
+    #[command(after_help = "wmall market subscribe --amount 100 --key alice.key")]
     Subscribe(TreasuryArgs),
     /// Sell WMALL to the treasury.
+    #[command(after_help = "wmall market redeem --amount 100 --key alice.key")]
     Redeem(TreasuryArgs),
     /// Draft a decision that sets the terms on which the treasury sells and buys WMALL.
+    #[command(
+        after_help = "wmall market offer --subscription-limit 10000 --redemption-limit 10000 --floor 0.2 --ceiling 0.3 --out decision.bin"
+    )]
     Offer {
         /// WMALL that the treasury sells per UTC day.
         #[arg(long, value_name = "AMOUNT", value_parser = parse_wmall)]
@@ -121,9 +124,8 @@ pub(crate) enum MarketCommand {
         /// Highest price that it and the buyback pay, in POINT.
         #[arg(long, value_name = "PRICE", value_parser = parse_price)]
         ceiling: u64,
-        /// File to write the draft decision to.
-        #[arg(long, value_name = "FILE")]
-        out: PathBuf,
+        #[command(flatten)]
+        out: DecisionFile,
     },
 }
 

@@ -1,24 +1,15 @@
 //! Builds a proposal from decision files, and shows proposals.
 
-use std::path::PathBuf;
-
-use clap::Args;
-use schemars::JsonSchema;
-use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 use wmall_chain_runtime::decode_act;
 use wmall_chain_runtime::gov::{InvalidMotion, Measure, Motion, Proposal};
 use wmall_chain_runtime::wmall::Electorate;
-use wmall_client::ChainClient;
 use wmall_ledger::{Transaction, Unsigned, council};
 
 use super::units::wmall;
 use crate::cmd::chain::council::examine;
 use crate::cmd::chain::draft::read_draft;
-use crate::cmd::context::Context;
-use crate::cmd::loyalty::merchant::{fields, name_of};
-use crate::exit::{Failure, Outcome};
-use crate::output::{Listing, printable, time};
+use crate::cmd::chain::prelude::*;
 
 #[derive(Debug, Args)]
 pub(crate) struct MotionArgs {

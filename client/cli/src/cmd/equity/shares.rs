@@ -1,26 +1,13 @@
 //! `wmall equity`: creates and lists WMALL, shows and claims what it earns, and drafts the treasury's decisions.
 
-use std::path::PathBuf;
-
-use clap::{Args, Subcommand};
-use schemars::JsonSchema;
-use serde::Serialize;
-use wmall_chain_api::Hex;
 use wmall_chain_runtime::equity::{Act, Beneficiaries, Committee, Grant, LAST_MONTH, Overview, months_after};
 use wmall_chain_runtime::rewards::{self, Attestors, Budget};
-use wmall_client::ChainClient;
-use wmall_ledger::AccountId;
-use wmall_ledger::json::Decimal;
 
 use super::units::wmall;
-use crate::cmd::chain::account::{AccountOf, Recipient, id_of, parse_account, parse_key};
-use crate::cmd::chain::amount::{AssetOf, parse_amount, parse_symbol};
-use crate::cmd::chain::council::propose;
-use crate::cmd::chain::transaction::{ExecuteArgs, execute};
-use crate::cmd::context::Context;
-use crate::cmd::loyalty::merchant::{fields, name_of, parse_point, point};
-use crate::exit::Outcome;
-use crate::output::{table, time};
+use crate::cmd::chain::account::parse_key;
+use crate::cmd::chain::amount::parse_symbol;
+use crate::cmd::chain::prelude::*;
+use crate::cmd::loyalty::merchant::{parse_point, point};
 
 #[derive(Debug, Args)]
 pub(crate) struct CommitteeArgs {
@@ -57,14 +44,17 @@ pub(crate) struct BeneficiaryArgs {
 #[derive(Debug, Subcommand)]
 pub(crate) enum EquityCommand {
     /// Show the supply of WMALL, its releases, the income and the rewards, as one validator reports them.
+    #[command(after_help = "wmall equity show")]
     Show,
     /// Show the dividends and rewards that an account can claim, as one validator reports them.
+    #[command(after_help = "wmall equity earnings alice.key")]
     Earnings {
         /// Address, id or key file of the account.
         #[arg(value_parser = parse_account)]
         account: AccountOf,
     },
     /// Claim your dividends, or your rewards.
+    #[command(after_help = "wmall equity claim --key alice.key")]
     Claim {
         /// Claim the rewards for trade and storage instead of the dividends.
         #[arg(long)]
@@ -73,6 +63,7 @@ pub(crate) enum EquityCommand {
         execute: ExecuteArgs,
     },
     /// As a merchant, name the community that shares your rewards.
+    #[command(after_help = "wmall equity community $ACCOUNT --key shop.key")]
     Community {
         /// Address of a member with the role `community`. Omit it to name none.
         account: Option<Recipient>,
@@ -80,6 +71,9 @@ pub(crate) enum EquityCommand {
         execute: ExecuteArgs,
     },
     /// Draft a council decision that creates the one billion WMALL. The accounts cannot be changed later.
+    #[command(
+        after_help = "wmall equity create --financing $ACCOUNT --community $ACCOUNT --research $ACCOUNT --business $ACCOUNT --marketing $ACCOUNT --team $ACCOUNT --committee $KEY --out decision.bin"
+    )]
     Create {
         /// Symbol of the asset, in case another asset has taken WMALL.
         #[arg(long, default_value = "WMALL", value_parser = parse_symbol)]
@@ -88,17 +82,17 @@ pub(crate) enum EquityCommand {
         to: Box<BeneficiaryArgs>,
         #[command(flatten)]
         committee: CommitteeArgs,
-        /// File to write the draft decision to.
-        #[arg(long, value_name = "FILE")]
-        out: PathBuf,
+        #[command(flatten)]
+        out: DecisionFile,
     },
     /// Draft the council decision that declares the listing, from which the releases count.
+    #[command(after_help = "wmall equity list --out decision.bin")]
     List {
-        /// File to write the draft decision to.
-        #[arg(long, value_name = "FILE")]
-        out: PathBuf,
+        #[command(flatten)]
+        out: DecisionFile,
     },
     /// Draft a decision that pays from the treasury.
+    #[command(after_help = "wmall equity spend $ACCOUNT --amount 500 --out decision.bin")]
     Spend {
         /// Address or id of the receiving account.
         to: Recipient,
@@ -108,19 +102,19 @@ pub(crate) enum EquityCommand {
         /// Symbol or id of the asset.
         #[arg(long, default_value = "POINT")]
         asset: AssetOf,
-        /// File to write the draft decision to.
-        #[arg(long, value_name = "FILE")]
-        out: PathBuf,
+        #[command(flatten)]
+        out: DecisionFile,
     },
     /// Draft a decision that replaces the keys of the foundation's committee.
+    #[command(after_help = "wmall equity committee --committee $KEY --out decision.bin")]
     Committee {
         #[command(flatten)]
         committee: CommitteeArgs,
-        /// File to write the draft decision to.
-        #[arg(long, value_name = "FILE")]
-        out: PathBuf,
+        #[command(flatten)]
+        out: DecisionFile,
     },
     /// Draft a decision that sets the budgets of the rewards per period.
+    #[command(after_help = "wmall equity budget --trade 1000 --storage 500 --out decision.bin")]
     Budget {
         /// POINT for merchants and communities.
         #[arg(long, value_name = "AMOUNT", value_parser = parse_point)]
@@ -128,11 +122,11 @@ pub(crate) enum EquityCommand {
         /// POINT for data nodes.
         #[arg(long, value_name = "AMOUNT", value_parser = parse_point)]
         storage: u64,
-        /// File to write the draft decision to.
-        #[arg(long, value_name = "FILE")]
-        out: PathBuf,
+        #[command(flatten)]
+        out: DecisionFile,
     },
     /// Draft a decision that replaces the accounts which report on the store.
+    #[command(after_help = "wmall equity attestors $ACCOUNT --out decision.bin")]
     Attestors {
         /// Addresses of up to seven attestors.
         #[arg(required = true)]
@@ -140,9 +134,8 @@ pub(crate) enum EquityCommand {
         /// Number of attestors that must confirm a figure. [default: a majority]
         #[arg(long, value_name = "N")]
         threshold: Option<u8>,
-        /// File to write the draft decision to.
-        #[arg(long, value_name = "FILE")]
-        out: PathBuf,
+        #[command(flatten)]
+        out: DecisionFile,
     },
 }
 

@@ -1,30 +1,16 @@
 //! `wmall node payout`, `rewards` and `attest`: the storage rewards, for operators and for attestors.
 
-use std::path::{Path, PathBuf};
-use std::time::Duration;
-
-use clap::Subcommand;
-use schemars::JsonSchema;
-use serde::Serialize;
-use serde_json::json;
-use wmall_chain_api::{Hex, KeyFile};
 use wmall_chain_runtime::rewards::{Act, MAX_NODES, NodeReward, Registration};
-use wmall_client::{ChainClient, Client};
+use wmall_client::Client;
 use wmall_data_node::{Config, Superblock};
-use wmall_ledger::{AccountId, decode, encode};
+use wmall_ledger::{decode, encode};
 use wmall_proto::NodeName;
-use wmall_runtime::clock::now_ms;
-use wmall_runtime::human::parse_duration;
 
 use super::measurements::Measurements;
 use super::units::trimmed;
-use crate::cmd::chain::account::{Recipient, SignArgs, load};
-use crate::cmd::chain::transaction::{ExecuteArgs, execute};
-use crate::cmd::context::Context;
-use crate::cmd::files::{read, replace};
+use crate::cmd::chain::prelude::*;
 use crate::cmd::loyalty::merchant::point;
-use crate::exit::{Failure, Outcome};
-use crate::output::{bytes, printable, table, time};
+use crate::output::bytes;
 
 /// The start of an attestor's state file. The chain id and the measurements follow.
 const MAGIC: &[u8] = b"wmall attestor 1\n";
@@ -34,6 +20,9 @@ pub(crate) enum RewardCommand {
     /// Register the account that receives a data node's storage rewards.
     ///
     /// Run it on the data node, as a user that can read its disks, and again after adding or wiping a disk.
+    #[command(
+        after_help = "wmall node payout $ACCOUNT --node-config /etc/wmall/data-1.toml --key operator.key"
+    )]
     Payout {
         /// Address or id of the account.
         account: Recipient,
@@ -44,11 +33,13 @@ pub(crate) enum RewardCommand {
         execute: ExecuteArgs,
     },
     /// Show the data nodes' figures and storage rewards in recent periods, as one validator reports them.
+    #[command(after_help = "wmall node rewards data-1")]
     Rewards {
         /// Name of the data node. [default: all]
         name: Option<NodeName>,
     },
     /// As an attestor, measure the store, and report on each period. Runs until it is stopped.
+    #[command(after_help = "wmall node attest --key attestor.key --state attestor.state")]
     Attest {
         #[command(flatten)]
         sign: SignArgs,

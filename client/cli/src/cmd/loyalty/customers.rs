@@ -1,21 +1,11 @@
 //! The subcommands of `wmall points` that concern one customer.
 
-use std::path::PathBuf;
-
+use clap::ArgGroup;
 use clap::builder::NonEmptyStringValueParser;
-use clap::{ArgGroup, Args, Subcommand};
-use schemars::JsonSchema;
-use serde::Serialize;
 use wmall_chain_runtime::points::{Act, Change, Customer, Entry, MemberId, Program};
-use wmall_client::ChainClient;
-use wmall_ledger::AccountId;
 
-use super::merchant::{Acting, MerchantOf, SecretArgs, fields, parse_member, program_of};
-use crate::cmd::chain::account::{AccountOf, Recipient, id_of, load, parse_account};
-use crate::cmd::chain::amount::{parse_amount, show_amount};
-use crate::cmd::chain::transaction::{ExecuteArgs, execute};
-use crate::cmd::context::Context;
-use crate::exit::{Failure, Outcome};
+use super::merchant::{Acting, MerchantOf, SecretArgs, parse_member, program_of};
+use crate::cmd::chain::prelude::*;
 
 /// The options of an award, a reversal or a redemption.
 #[derive(Debug, Args)]
@@ -58,6 +48,9 @@ impl EntryArgs {
 pub(crate) enum CustomerCommand {
     /// Award points for a sale, to a wallet or a member number.
     #[command(group = ArgGroup::new("customer").args(["to", "member"]).required(true))]
+    #[command(
+        after_help = "wmall points award --key shop.key --to $ACCOUNT --points 120 --reference receipt-17"
+    )]
     Award {
         /// Address or id of the customer's account.
         #[arg(long, value_name = "ACCOUNT")]
@@ -70,6 +63,9 @@ pub(crate) enum CustomerCommand {
     },
     /// Take points back for a refund. Missing points become a debt that later awards pay first.
     #[command(group = ArgGroup::new("customer").args(["sale", "member"]).required(true))]
+    #[command(
+        after_help = "wmall points reverse --key shop.key --sale receipt-17 --points 20 --reference refund-3"
+    )]
     Reverse {
         /// Reference of the award to reverse.
         #[arg(long, value_name = "REFERENCE")]
@@ -81,6 +77,9 @@ pub(crate) enum CustomerCommand {
         entry: EntryArgs,
     },
     /// Spend points on goods: your own at --merchant, or as a till those of --member.
+    #[command(
+        after_help = "wmall points redeem --key alice.key --merchant TEA --points 100 --reference lunch-1"
+    )]
     Redeem {
         /// Number of points.
         #[arg(long)]
@@ -89,6 +88,7 @@ pub(crate) enum CustomerCommand {
         entry: EntryArgs,
     },
     /// Show the balance and debt of a member number or a wallet, verified by proofs.
+    #[command(after_help = "wmall points balance --key shop.key --member 1001")]
     Balance(BalanceArgs),
     /// Link a member number to a wallet, and move points between them.
     #[command(subcommand)]
@@ -117,6 +117,7 @@ pub(crate) struct BalanceArgs {
 #[derive(Debug, Subcommand)]
 pub(crate) enum LinkCommand {
     /// As a merchant or its till, offer a member number to a customer's wallet.
+    #[command(after_help = "wmall points link offer --key shop.key --member 1001 $ACCOUNT")]
     Offer {
         /// Address or id of the customer's account.
         account: Recipient,
@@ -129,6 +130,7 @@ pub(crate) enum LinkCommand {
         acting: Acting,
     },
     /// As a customer, accept an offer, and move the member number's points to your wallet.
+    #[command(after_help = "wmall points link accept --key alice.key TEA")]
     Accept {
         /// Symbol of the merchant's points, or its address.
         merchant: MerchantOf,
@@ -136,6 +138,7 @@ pub(crate) enum LinkCommand {
         execute: ExecuteArgs,
     },
     /// As a customer, move points from your wallet back to your member number.
+    #[command(after_help = "wmall points link return --key alice.key TEA --points 10")]
     Return {
         /// Symbol of the merchant's points, or its address.
         merchant: MerchantOf,

@@ -1,23 +1,12 @@
 //! `wmall exchange`: posts rates, and trades points.
 
-use std::time::Duration;
-
-use clap::{Args, Subcommand, ValueEnum};
-use schemars::JsonSchema;
-use serde::Serialize;
 use wmall_chain_runtime::exchange::{Act, FeeMode, PRICE_DECIMALS};
 use wmall_chain_runtime::point::POINT_DECIMALS;
 use wmall_chain_runtime::points::Program;
-use wmall_client::{ChainClient, DEFAULT_SLIPPAGE_BPS, Trade};
-use wmall_ledger::AccountId;
+use wmall_client::{DEFAULT_SLIPPAGE_BPS, Trade};
 
 use super::merchant::{Acting, MerchantOf, parse_percent};
-use crate::cmd::chain::amount::{Labels, parse_amount, show_amount};
-use crate::cmd::chain::transaction::{ExecuteArgs, execute};
-use crate::cmd::context::Context;
-use crate::cmd::parse::parse_duration;
-use crate::exit::{Failure, Outcome};
-use crate::output::time;
+use crate::cmd::chain::prelude::*;
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
 pub(crate) enum Mode {
@@ -74,6 +63,7 @@ impl TradeArgs {
 #[derive(Debug, Subcommand)]
 pub(crate) enum ExchangeCommand {
     /// As a merchant, post the price of one point. A change takes effect after a delay.
+    #[command(after_help = "wmall exchange rate --key shop.key 0.01 --valid 30days")]
     Rate {
         /// Price in POINT, with up to 8 decimals, such as 0.01.
         price: String,
@@ -84,6 +74,7 @@ pub(crate) enum ExchangeCommand {
         acting: Acting,
     },
     /// As a merchant, choose who pays for trades.
+    #[command(after_help = "wmall exchange mode --key shop.key spread")]
     Mode {
         /// The fee mode.
         mode: Mode,
@@ -91,6 +82,7 @@ pub(crate) enum ExchangeCommand {
         acting: Acting,
     },
     /// Show what a trade would give or cost at the current rates.
+    #[command(after_help = "wmall exchange quote TEA NOODLE --points 500")]
     Quote {
         /// Symbol of the points to give, or POINT.
         from: MerchantOf,
@@ -101,6 +93,7 @@ pub(crate) enum ExchangeCommand {
         points: String,
     },
     /// Sell points to their merchant for POINT.
+    #[command(after_help = "wmall exchange sell --key alice.key TEA --points 500")]
     Sell {
         /// Symbol of the merchant's points, or its address.
         merchant: MerchantOf,
@@ -108,6 +101,7 @@ pub(crate) enum ExchangeCommand {
         trade: TradeArgs,
     },
     /// Buy points from their merchant for POINT.
+    #[command(after_help = "wmall exchange buy --key alice.key TEA --points 500 --limit 5.10")]
     Buy {
         /// Symbol of the merchant's points, or its address.
         merchant: MerchantOf,
@@ -115,6 +109,9 @@ pub(crate) enum ExchangeCommand {
         trade: TradeArgs,
     },
     /// Convert one merchant's points to another's. Any change stays with you in POINT.
+    #[command(
+        after_help = "wmall exchange convert --key alice.key TEA NOODLE --points 500 --reference swap-1"
+    )]
     Convert {
         /// Symbol of the points to give.
         from: MerchantOf,

@@ -1,20 +1,9 @@
 //! `wmall member`: the council's members, and merchants' staff.
 
-use std::path::PathBuf;
-
-use clap::{Args, Subcommand, ValueEnum};
-use serde_json::json;
 use wmall_chain_runtime::members::{Act, Member, Right, Role, Staff, Status};
-use wmall_client::ChainClient;
 
-use super::merchant::{MerchantOf, fields, name_of, parse_point, point};
-use crate::cmd::chain::account::Recipient;
-use crate::cmd::chain::amount::{parse_amount, show_amount};
-use crate::cmd::chain::council::propose;
-use crate::cmd::chain::transaction::{ExecuteArgs, execute};
-use crate::cmd::context::Context;
-use crate::exit::{Failure, Outcome};
-use crate::output::{Listing, printable, table};
+use super::merchant::{MerchantOf, parse_point, point};
+use crate::cmd::chain::prelude::*;
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
 pub(crate) enum RoleArg {
@@ -54,14 +43,16 @@ pub(crate) enum RightArg {
 pub(crate) struct StatusArgs {
     /// Address of the member, or the symbol of its points.
     member: MerchantOf,
-    /// File to write the draft decision to.
-    #[arg(long, value_name = "FILE")]
-    out: PathBuf,
+    #[command(flatten)]
+    out: DecisionFile,
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum MemberCommand {
     /// Draft a council decision that admits a member, or replaces its name and roles.
+    #[command(
+        after_help = "wmall member admit $ACCOUNT --name Teahouse --role merchant --deposit 5000 --out decision.bin"
+    )]
     Admit {
         /// Address or id of the member's account.
         account: Recipient,
@@ -74,19 +65,23 @@ pub(crate) enum MemberCommand {
         /// POINT that a merchant must deposit to join: one period's expected volume. The chain's minimum also applies.
         #[arg(long, value_name = "AMOUNT", value_parser = parse_point, default_value = "0")]
         deposit: u64,
-        /// File to write the draft decision to.
-        #[arg(long, value_name = "FILE")]
-        out: PathBuf,
+        #[command(flatten)]
+        out: DecisionFile,
     },
     /// Draft a council decision that stops a member's new business.
+    #[command(after_help = "wmall member suspend TEA --out decision.bin")]
     Suspend(StatusArgs),
     /// Draft a council decision that ends a suspension.
+    #[command(after_help = "wmall member resume TEA --out decision.bin")]
     Resume(StatusArgs),
     /// Draft a council decision that ends a membership, and removes the member's staff.
+    #[command(after_help = "wmall member revoke $ACCOUNT --out decision.bin")]
     Revoke(StatusArgs),
     /// List the members, as one validator reports them.
+    #[command(after_help = "wmall member ls")]
     Ls,
     /// Show a member, verified by a proof.
+    #[command(after_help = "wmall member show TEA")]
     Show {
         /// Address of the member, or the symbol of its points.
         member: MerchantOf,
@@ -99,6 +94,7 @@ pub(crate) enum MemberCommand {
 #[derive(Debug, Subcommand)]
 pub(crate) enum StaffCommand {
     /// As a merchant, give a right to a key, or change its limit.
+    #[command(after_help = "wmall member staff set --key shop.key $ACCOUNT --right till --daily-limit 50000")]
     Set {
         /// Address or id of the key's account.
         account: Recipient,
@@ -112,6 +108,7 @@ pub(crate) enum StaffCommand {
         execute: ExecuteArgs,
     },
     /// As a merchant, take a key's right away.
+    #[command(after_help = "wmall member staff rm --key shop.key $ACCOUNT")]
     Rm {
         /// Address or id of the key's account.
         account: Recipient,
@@ -119,6 +116,7 @@ pub(crate) enum StaffCommand {
         execute: ExecuteArgs,
     },
     /// List a merchant's staff, as one validator reports them.
+    #[command(after_help = "wmall member staff ls TEA")]
     Ls {
         /// Symbol of the merchant's points, or its address.
         merchant: MerchantOf,

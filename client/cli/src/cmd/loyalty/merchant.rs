@@ -1,19 +1,11 @@
 //! Arguments that name a merchant, its member numbers and quantities.
 
-use std::path::PathBuf;
-
-use clap::Args;
-use wmall_chain_api::{KeyFile, MemberSecret};
+use wmall_chain_api::MemberSecret;
 use wmall_chain_runtime::point::POINT_DECIMALS;
 use wmall_chain_runtime::points::Program;
-use wmall_client::ChainClient;
-use wmall_ledger::AccountId;
 
-use crate::cmd::chain::account::{AccountOf, id_of, parse_account};
-use crate::cmd::chain::amount::{parse_amount, parse_symbol, show_amount};
-use crate::cmd::chain::transaction::ExecuteArgs;
-use crate::exit::{Failure, Outcome};
-use crate::output::printable;
+use crate::cmd::chain::amount::parse_symbol;
+use crate::cmd::chain::prelude::*;
 
 /// A merchant, given by the symbol of its points, or like any account.
 #[derive(Debug, Clone)]
@@ -144,14 +136,4 @@ pub(crate) fn point(units: impl Into<i128>) -> String {
     let units = units.into();
     let sign = if units < 0 { "-" } else { "" };
     format!("{sign}{}", show_amount(units.unsigned_abs().try_into().unwrap_or(u64::MAX), POINT_DECIMALS))
-}
-
-/// Returns the JSON name of an enum's variant.
-pub(crate) fn name_of(variant: impl serde::Serialize) -> String {
-    serde_json::json!(variant).as_str().unwrap_or_default().into()
-}
-
-/// Formats one value per line, each after its name.
-pub(crate) fn fields<'a>(all: impl IntoIterator<Item = (&'a str, String)>) -> String {
-    all.into_iter().map(|(name, value)| format!("{name:<12}{}\n", printable(&value))).collect()
 }

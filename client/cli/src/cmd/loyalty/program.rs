@@ -1,33 +1,22 @@
 //! `wmall points`: defines the subcommands, and creates and shows merchants' points.
 
-use std::path::PathBuf;
-
-use clap::Subcommand;
 use futures_util::{StreamExt, TryStreamExt, stream};
-use schemars::JsonSchema;
-use serde::Serialize;
-use serde_json::json;
 use wmall_chain_api::MemberSecret;
 use wmall_chain_runtime::exchange::{FeeMode, PRICE_DECIMALS, Posted};
 use wmall_chain_runtime::explain;
 use wmall_chain_runtime::points::{Act, MAX_POINTS_DECIMALS, Program};
 use wmall_chain_runtime::settlement::obstacle;
-use wmall_client::ChainClient;
-use wmall_ledger::AccountId;
 
 use super::customers::{self, CustomerCommand};
-use super::merchant::{MerchantOf, fields, name_of, point};
+use super::merchant::{MerchantOf, point};
 use super::till::{self, ConnectorCommand, ImportArgs};
-use crate::cmd::chain::account::{SignArgs, load};
-use crate::cmd::chain::amount::{parse_symbol, show_amount};
-use crate::cmd::chain::transaction::{ExecuteArgs, execute};
-use crate::cmd::context::Context;
-use crate::exit::{Failure, Outcome};
-use crate::output::{Listing, time};
+use crate::cmd::chain::amount::parse_symbol;
+use crate::cmd::chain::prelude::*;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum PointsCommand {
     /// As a merchant, create your points.
+    #[command(after_help = "wmall points create --key shop.key TEA")]
     Create {
         /// Unique symbol: 2 to 12 letters and digits, starting with a letter.
         #[arg(value_parser = parse_symbol)]
@@ -42,8 +31,10 @@ pub(crate) enum PointsCommand {
         execute: ExecuteArgs,
     },
     /// List all merchants' points with their rates.
+    #[command(after_help = "wmall points ls")]
     Ls,
     /// Show a merchant's points, rate and deposit, verified by proofs.
+    #[command(after_help = "wmall points show TEA")]
     Show {
         /// Symbol of the merchant's points, or its address.
         merchant: MerchantOf,
@@ -54,11 +45,13 @@ pub(crate) enum PointsCommand {
     ///
     /// The whole file is checked before anything is sent. Each reference counts once, so after a failure, run the
     /// same command again.
+    #[command(after_help = "wmall points import sales.csv --per 1.00 --key shop.key")]
     Import(ImportArgs),
     /// Award and reverse points for sales that arrive by webhook.
     #[command(subcommand)]
     Connector(ConnectorCommand),
     /// Save the secret that hashes a merchant's member numbers, for its staff.
+    #[command(after_help = "wmall points secret --key shop.key -O member.secret")]
     Secret {
         #[command(flatten)]
         sign: SignArgs,

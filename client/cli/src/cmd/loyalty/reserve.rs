@@ -1,22 +1,13 @@
 //! `wmall reserve`: creates POINT, mints and withdraws it, and shows its backing.
 
-use std::path::PathBuf;
-
 use clap::builder::NonEmptyStringValueParser;
-use clap::{Args, Subcommand};
-use serde_json::json;
 use wmall_chain_runtime::reserve::{Act, Backing, Gateway, Valued, Withdrawal};
-use wmall_client::{ChainClient, Trade};
+use wmall_client::Trade;
 
 use super::exchange::TradeArgs;
-use super::merchant::{MerchantOf, fields, parse_percent, parse_point, point};
-use crate::cmd::chain::account::{AccountOf, Recipient, id_of, parse_account};
-use crate::cmd::chain::amount::{Labels, parse_symbol, show_amount};
-use crate::cmd::chain::council::propose;
-use crate::cmd::chain::transaction::{ExecuteArgs, execute};
-use crate::cmd::context::Context;
-use crate::exit::Outcome;
-use crate::output::{Listing, table, time};
+use super::merchant::{MerchantOf, parse_percent, parse_point, point};
+use crate::cmd::chain::amount::parse_symbol;
+use crate::cmd::chain::prelude::*;
 
 /// The options of a deposit or a withdrawal of money.
 #[derive(Debug, Args)]
@@ -34,17 +25,19 @@ pub(crate) struct MoneyArgs {
 #[derive(Debug, Subcommand)]
 pub(crate) enum ReserveCommand {
     /// Show the supply of POINT and its backing, as one validator reports them.
+    #[command(after_help = "wmall reserve show")]
     Show,
     /// Draft a council decision that creates POINT.
+    #[command(after_help = "wmall reserve open --out decision.bin")]
     Open {
         /// Symbol of the asset, in case another asset has taken POINT.
         #[arg(long, default_value = "POINT", value_parser = parse_symbol)]
         symbol: String,
-        /// File to write the draft decision to.
-        #[arg(long, value_name = "FILE")]
-        out: PathBuf,
+        #[command(flatten)]
+        out: DecisionFile,
     },
     /// Draft a council decision that accepts a merchant's points in the basket, or changes their terms.
+    #[command(after_help = "wmall reserve list TEA --ceiling 10000 --haircut 20 --out decision.bin")]
     List {
         /// Symbol of the merchant's points, or its address.
         merchant: MerchantOf,
@@ -54,11 +47,13 @@ pub(crate) enum ReserveCommand {
         /// The share of their value that a deposit does not mint, in percent.
         #[arg(long, value_name = "PERCENT", value_parser = parse_percent)]
         haircut: u16,
-        /// File to write the draft decision to.
-        #[arg(long, value_name = "FILE")]
-        out: PathBuf,
+        #[command(flatten)]
+        out: DecisionFile,
     },
     /// As a gateway, mint POINT for money that you have received.
+    #[command(
+        after_help = "wmall reserve attest --key gateway.key $ACCOUNT --amount 5000 --reference bank-4711"
+    )]
     Attest {
         /// Address or id of the account that has paid.
         account: Recipient,
@@ -66,6 +61,9 @@ pub(crate) enum ReserveCommand {
         money: MoneyArgs,
     },
     /// Ask a gateway for money. The amount and a fee are held until it pays, declines or misses the deadline.
+    #[command(
+        after_help = "wmall reserve withdraw --key alice.key $ACCOUNT --amount 20 --reference payout-1"
+    )]
     Withdraw {
         /// Address of the gateway; `wmall reserve show` lists them.
         #[arg(value_parser = parse_account)]
@@ -74,12 +72,14 @@ pub(crate) enum ReserveCommand {
         money: MoneyArgs,
     },
     /// List a gateway's open withdrawals, as one validator reports them.
+    #[command(after_help = "wmall reserve withdrawals gateway.key")]
     Withdrawals {
         /// Address or key file of the gateway.
         #[arg(value_parser = parse_account)]
         gateway: AccountOf,
     },
     /// As a gateway, burn the POINT of a withdrawal. Send the money once this has succeeded.
+    #[command(after_help = "wmall reserve pay --key gateway.key 1")]
     Pay {
         /// Id of the withdrawal.
         withdrawal: u64,
@@ -87,6 +87,7 @@ pub(crate) enum ReserveCommand {
         execute: ExecuteArgs,
     },
     /// As a gateway, return the POINT of a withdrawal to its holder.
+    #[command(after_help = "wmall reserve decline --key gateway.key 1")]
     Decline {
         /// Id of the withdrawal.
         withdrawal: u64,
@@ -94,6 +95,7 @@ pub(crate) enum ReserveCommand {
         execute: ExecuteArgs,
     },
     /// Deposit points in the basket, for new POINT.
+    #[command(after_help = "wmall reserve mint --key alice.key TEA --points 1000")]
     Mint {
         /// Symbol of the merchant's points, or its address.
         merchant: MerchantOf,
@@ -101,6 +103,7 @@ pub(crate) enum ReserveCommand {
         trade: TradeArgs,
     },
     /// Take points out of the basket, for POINT at their full value.
+    #[command(after_help = "wmall reserve redeem --key alice.key TEA --points 1000")]
     Redeem {
         /// Symbol of the merchant's points, or its address.
         merchant: MerchantOf,

@@ -1,22 +1,15 @@
 //! `wmall settlement`: moves a merchant's deposit, and shows, exports and disputes its statements.
 
-use std::path::{Path, PathBuf};
-
-use clap::{Args, Subcommand};
-use serde_json::{Value, json};
+use serde_json::Value;
 use wmall_chain_api::GenesisFiles;
 use wmall_chain_runtime::members::Member;
 use wmall_chain_runtime::settlement::{Act, Deposit, Line, Statement};
-use wmall_client::{ChainClient, StatementProof};
+use wmall_client::StatementProof;
 use wmall_ledger::{decode, encode};
 
 use super::merchant::{Acting, MerchantOf, parse_point};
 use super::statement::Shown;
-use crate::cmd::chain::transaction::{ExecuteArgs, execute};
-use crate::cmd::context::Context;
-use crate::cmd::files::{read, replace};
-use crate::exit::{Failure, Outcome};
-use crate::output::{Listing, table, time};
+use crate::cmd::chain::prelude::*;
 
 /// The first bytes of a proof file.
 const PROOF: &[u8] = b"wmall statement proof 1\n";
@@ -36,15 +29,19 @@ pub(crate) struct MoveArgs {
 #[derive(Debug, Subcommand)]
 pub(crate) enum SettlementCommand {
     /// Pay POINT from your account into the merchant's deposit. The first payment starts its first period.
+    #[command(after_help = "wmall settlement deposit --key shop.key --amount 5000")]
     Deposit(MoveArgs),
     /// Pay POINT from the excess of the deposit to the merchant's account.
+    #[command(after_help = "wmall settlement withdraw --key shop.key --amount 100")]
     Withdraw(MoveArgs),
     /// List a merchant's statements, as one validator reports them.
+    #[command(after_help = "wmall settlement ls TEA")]
     Ls {
         /// Symbol of the merchant's points, or its address.
         merchant: MerchantOf,
     },
     /// Show a statement, verified by a proof.
+    #[command(after_help = "wmall settlement show TEA --period 1")]
     Show {
         /// Symbol of the merchant's points, or its address.
         merchant: MerchantOf,
@@ -53,6 +50,7 @@ pub(crate) enum SettlementCommand {
         period: Option<u32>,
     },
     /// Save a closed statement as CSV or JSON, and its proof in FILE.proof.
+    #[command(after_help = "wmall settlement export TEA --period 1 -O march.csv")]
     Export {
         /// Symbol of the merchant's points, or its address.
         merchant: MerchantOf,
@@ -64,6 +62,7 @@ pub(crate) enum SettlementCommand {
         out: PathBuf,
     },
     /// Check an exported statement against its proof, offline.
+    #[command(after_help = "wmall settlement verify march.csv")]
     Verify {
         /// File that `settlement export` wrote. FILE.proof must be next to it.
         file: PathBuf,
@@ -72,6 +71,7 @@ pub(crate) enum SettlementCommand {
         genesis: Option<PathBuf>,
     },
     /// As a merchant, object to a closed statement. Its payment then waits for an arbiter.
+    #[command(after_help = "wmall settlement dispute --key shop.key --period 1 --reason fee")]
     Dispute {
         /// Number of the period.
         #[arg(long, value_name = "N")]
@@ -83,8 +83,12 @@ pub(crate) enum SettlementCommand {
         acting: Acting,
     },
     /// List up to 256 statements that wait for an arbiter.
+    #[command(after_help = "wmall settlement disputes")]
     Disputes,
     /// As an arbiter, decide a dispute. The statement is then paid.
+    #[command(
+        after_help = "wmall settlement rule --key arbiter.key TEA --period 1 --refund 1.20 --reason agreed"
+    )]
     Rule {
         /// Symbol of the merchant's points, or its address.
         merchant: MerchantOf,

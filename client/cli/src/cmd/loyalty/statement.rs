@@ -3,15 +3,11 @@
 //! `wmall settlement verify` renders an export again to compare it, so the JSON and the CSV are part of the proof's
 //! format: changing them needs a new version of the proof file.
 
-use schemars::JsonSchema;
-use serde::Serialize;
-use wmall_chain_api::Hex;
 use wmall_chain_runtime::settlement::{LineKind, Period, Statement};
-use wmall_ledger::AccountId;
 use wmall_till::{inert, spreadsheet};
 
-use super::merchant::{fields, name_of, point};
-use crate::output::{printable, table, time};
+use super::merchant::point;
+use crate::cmd::chain::prelude::*;
 
 /// The sum of a period's movements of one kind.
 #[derive(Serialize, JsonSchema)]

@@ -2,21 +2,14 @@
 
 use std::io::Read;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
 
-use clap::{Args, Subcommand, ValueEnum};
-use schemars::JsonSchema;
-use serde::Serialize;
 use wmall_chain_runtime::result_code;
 use wmall_client::{MallError, RecordError, Recording};
 use wmall_runtime::tls::TlsFiles;
 use wmall_till::{Columns, Connector, ConnectorOptions, DecimalMark, Export, Per, Till, TillError, Totals};
 
 use super::merchant::{MerchantOf, SecretArgs, program_of};
-use crate::cmd::chain::account::load;
-use crate::cmd::context::Context;
-use crate::exit::{Failure, Outcome};
-use crate::output::line;
+use crate::cmd::chain::prelude::*;
 
 const MIN_WEBHOOK_SECRET: usize = 16;
 const AGAIN: &str = "run the same command again; rows that are recorded will not count twice";
@@ -87,6 +80,9 @@ pub(crate) enum ConnectorCommand {
     /// Accept signed webhooks, queue them on disk, and record them on the ledger.
     ///
     /// docs/guides/till.md describes the requests. Stopping or killing the connector loses no accepted sale.
+    #[command(
+        after_help = "wmall points connector run --key shop.key --per 1.00 --dir queue --webhook-secret webhook.secret"
+    )]
     Run(ConnectorArgs),
 }
 

@@ -1,15 +1,10 @@
 //! `wmall ads`: bids for banner slots and search keywords.
 
-use clap::{Args, Subcommand};
 use wmall_chain_runtime::mall::{Act, Auction, Query, Target};
-use wmall_client::ChainClient;
 
-use crate::cmd::chain::transaction::execute;
-use crate::cmd::context::Context;
+use crate::cmd::chain::prelude::*;
 use crate::cmd::equity::units::{parse_wmall, wmall};
 use crate::cmd::loyalty::merchant::{Acting, MerchantOf};
-use crate::exit::Outcome;
-use crate::output::{printable, table, time};
 
 #[derive(Debug, Args)]
 #[group(required = true, multiple = false)]
@@ -31,6 +26,7 @@ impl From<TargetArgs> for Target {
 #[derive(Debug, Subcommand)]
 pub(crate) enum AdsCommand {
     /// Bid to advertise a product next week, or raise your bid. A bid cannot be lowered or withdrawn.
+    #[command(after_help = "wmall ads bid GREEN --keyword tea --amount 25 --key shop.key")]
     Bid {
         /// The product's code in your catalogue.
         product: String,
@@ -43,8 +39,10 @@ pub(crate) enum AdsCommand {
         acting: Box<Acting>,
     },
     /// Show the running and the open auction of a keyword or the banners, as one validator reports them.
+    #[command(after_help = "wmall ads show --banner")]
     Show(TargetArgs),
     /// List the auctions in which a merchant has a bid, as one validator reports them.
+    #[command(after_help = "wmall ads ls TEA")]
     Ls {
         /// Symbol of the merchant's points, or its address.
         merchant: MerchantOf,

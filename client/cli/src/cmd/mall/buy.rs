@@ -1,18 +1,13 @@
 //! `wmall order place`.
 
 use std::io::Read;
-use std::path::{Path, PathBuf};
 
-use clap::Args;
 use wmall_chain_runtime::mall::{Act, Units};
-use wmall_client::{ChainClient, Checkout, PayWith};
+use wmall_client::{Checkout, PayWith};
 
-use crate::cmd::chain::account::Recipient;
-use crate::cmd::chain::amount::parse_amount;
-use crate::cmd::chain::transaction::{ExecuteArgs, check, execute};
-use crate::cmd::context::Context;
+use crate::cmd::chain::prelude::*;
+use crate::cmd::chain::transaction::check;
 use crate::cmd::loyalty::merchant::{MerchantOf, parse_point};
-use crate::exit::{Failure, Outcome};
 
 /// More than this is certainly not an address.
 const MAX_ADDRESS_FILE: u64 = 8 << 10;

@@ -1,22 +1,12 @@
 //! Imports, lists and searches products.
 
-use std::path::{Path, PathBuf};
-
-use clap::Args;
-use schemars::JsonSchema;
-use serde::Serialize;
 use wmall_chain_runtime::mall::{FileHash, Offer, OfferedVariant, Query, Ratings, Results, SHOPS, Search};
-use wmall_client::ChainClient;
 use wmall_proto::{BucketName, FileId};
-use wmall_runtime::clock::now_ms;
 use wmall_till::{Catalogue, CatalogueColumns, CatalogueTotals, Updated};
 
-use crate::cmd::chain::account::load;
-use crate::cmd::context::Context;
-use crate::cmd::loyalty::merchant::{MerchantOf, fields, merchant_of, point};
+use crate::cmd::chain::prelude::*;
+use crate::cmd::loyalty::merchant::{MerchantOf, merchant_of, point};
 use crate::cmd::loyalty::till::{Mark, failure, open};
-use crate::exit::{Failure, Outcome};
-use crate::output::{printable, table};
 
 /// Maximum number of requests of one search.
 const MAX_PAGES: usize = 100;

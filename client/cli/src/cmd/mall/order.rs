@@ -1,21 +1,11 @@
 //! `wmall order`: the steps of an order, its listings, and its delivery address.
 
-use std::path::PathBuf;
-
-use clap::{Args, Subcommand};
-use schemars::JsonSchema;
-use serde::Serialize;
 use wmall_chain_api::AddressSecret;
 use wmall_chain_runtime::mall::{Act, Line, Order, PAGE_SIZE, Query, Step, Units, WholeOrder};
-use wmall_client::ChainClient;
 
 use super::buy::{PlaceArgs, parse_units, place};
-use crate::cmd::chain::account::{AccountOf, id_of, load, parse_account};
-use crate::cmd::chain::transaction::{ExecuteArgs, execute};
-use crate::cmd::context::Context;
-use crate::cmd::loyalty::merchant::{MerchantOf, fields, name_of, parse_point, point};
-use crate::exit::{Failure, Outcome};
-use crate::output::{Listing, printable, table, time};
+use crate::cmd::chain::prelude::*;
+use crate::cmd::loyalty::merchant::{MerchantOf, parse_point, point};
 
 #[derive(Debug, Args)]
 pub(crate) struct StepArgs {
@@ -42,13 +32,18 @@ pub(crate) struct Whose {
 #[derive(Debug, Subcommand)]
 pub(crate) enum OrderCommand {
     /// Place an order. Its stock is reserved, and its payment is held until it closes.
+    #[command(
+        after_help = "wmall order place TEA GREEN-100=2 MUG --address home.txt --convert TEA=500 --key alice.key"
+    )]
     Place(PlaceArgs),
     /// Show an order with its lines and history, proven.
+    #[command(after_help = "wmall order show 7")]
     Show {
         /// Number of the order.
         order: u64,
     },
     /// List orders, newest first, as one validator reports them.
+    #[command(after_help = "wmall order ls --shop TEA --open")]
     Ls {
         #[command(flatten)]
         whose: Whose,
@@ -60,8 +55,10 @@ pub(crate) enum OrderCommand {
         limit: usize,
     },
     /// As the merchant, agree to ship an order.
+    #[command(after_help = "wmall order accept 7 --key shop.key")]
     Accept(StepArgs),
     /// As the merchant, decline an order that is not shipped. The buyer is refunded.
+    #[command(after_help = "wmall order reject 7 --reason discontinued --key shop.key")]
     Reject {
         #[command(flatten)]
         args: StepArgs,
@@ -70,8 +67,10 @@ pub(crate) enum OrderCommand {
         reason: String,
     },
     /// As the buyer, withdraw an order that is not accepted yet.
+    #[command(after_help = "wmall order cancel 7 --key alice.key")]
     Cancel(StepArgs),
     /// As the merchant, record that an accepted order is shipped.
+    #[command(after_help = "wmall order ship 7 --tracking RR123456785GB --key shop.key")]
     Ship {
         #[command(flatten)]
         args: StepArgs,
@@ -80,8 +79,10 @@ pub(crate) enum OrderCommand {
         tracking: String,
     },
     /// As the buyer, confirm that the goods have arrived. This starts the return period.
+    #[command(after_help = "wmall order receive 7 --key alice.key")]
     Receive(StepArgs),
     /// As the buyer, announce a return.
+    #[command(after_help = "wmall order return 7 MUG=1 --reason chipped --key alice.key")]
     Return {
         #[command(flatten)]
         args: StepArgs,
@@ -93,6 +94,7 @@ pub(crate) enum OrderCommand {
         reason: String,
     },
     /// As the merchant, refund a return, and put its units back in stock.
+    #[command(after_help = "wmall order refund 7 --key shop.key")]
     Refund {
         #[command(flatten)]
         args: StepArgs,
@@ -101,6 +103,7 @@ pub(crate) enum OrderCommand {
         no_restock: bool,
     },
     /// Call an arbiter: as the buyer about a delivery, or as the merchant about a return.
+    #[command(after_help = "wmall order dispute 7 --reason lost --key alice.key")]
     Dispute {
         #[command(flatten)]
         args: StepArgs,
@@ -109,6 +112,7 @@ pub(crate) enum OrderCommand {
         reason: String,
     },
     /// As an arbiter, decide a dispute, which closes the order.
+    #[command(after_help = "wmall order rule 7 --refund 4.50 --reason undelivered --key arbiter.key")]
     Rule {
         #[command(flatten)]
         args: StepArgs,
@@ -123,8 +127,10 @@ pub(crate) enum OrderCommand {
         reason: String,
     },
     /// As the buyer, release the payment now. This gives up the right to return or dispute.
+    #[command(after_help = "wmall order close 7 --key alice.key")]
     Close(StepArgs),
     /// As the buyer, rate a product of a closed order.
+    #[command(after_help = "wmall order rate 7 MUG --stars 5 --key alice.key")]
     Rate {
         #[command(flatten)]
         args: StepArgs,
@@ -135,6 +141,7 @@ pub(crate) enum OrderCommand {
         stars: u8,
     },
     /// As the merchant, decrypt an order's delivery address.
+    #[command(after_help = "wmall order address 7 --key shop.key")]
     Address {
         /// Number of the order.
         order: u64,
@@ -146,6 +153,7 @@ pub(crate) enum OrderCommand {
         address_secret: Option<PathBuf>,
     },
     /// Delete the delivery address of an order that is shipped or finished.
+    #[command(after_help = "wmall order forget 7")]
     Forget {
         /// Number of the order.
         order: u64,

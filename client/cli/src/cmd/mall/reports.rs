@@ -1,20 +1,10 @@
 //! A shop's own sales, and the market reports.
 
-use std::path::PathBuf;
-
-use clap::{Args, Subcommand};
 use wmall_chain_runtime::mall::{Act, Group, Query, Report};
-use wmall_client::ChainClient;
-use wmall_ledger::AccountId;
-use wmall_runtime::clock::now_ms;
 use wmall_till::{Day, Grouping, SalesReport, SalesRow};
 
-use crate::cmd::chain::transaction::execute;
-use crate::cmd::context::Context;
-use crate::cmd::files::replace;
-use crate::cmd::loyalty::merchant::{Acting, MerchantOf, fields, point};
-use crate::exit::{Failure, Outcome};
-use crate::output::{printable, table, time};
+use crate::cmd::chain::prelude::*;
+use crate::cmd::loyalty::merchant::{Acting, MerchantOf, point};
 
 #[derive(Debug, Args)]
 pub(crate) struct SalesArgs {
@@ -37,11 +27,13 @@ pub(crate) struct SalesArgs {
 #[derive(Debug, Subcommand)]
 pub(crate) enum ReportCommand {
     /// List the reports that are for sale, and whether a merchant has bought them.
+    #[command(after_help = "wmall mall report ls TEA")]
     Ls {
         /// Symbol of the merchant's points, or its address.
         merchant: MerchantOf,
     },
     /// Buy a report for POINT. Buying it again costs nothing.
+    #[command(after_help = "wmall mall report buy --key shop.key")]
     Buy {
         /// The report's id. [default: the newest]
         id: Option<u64>,
@@ -49,6 +41,7 @@ pub(crate) enum ReportCommand {
         acting: Acting,
     },
     /// Show a report that a merchant has bought.
+    #[command(after_help = "wmall mall report show TEA")]
     Show {
         /// Symbol of the merchant's points, or its address.
         merchant: MerchantOf,

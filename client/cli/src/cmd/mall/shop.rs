@@ -1,22 +1,14 @@
 //! `wmall mall`: a shop's terms and stock, and the dispatch of the other subcommands.
 
-use std::path::PathBuf;
-
-use clap::{Args, Subcommand};
 use wmall_chain_api::AddressSecret;
 use wmall_chain_runtime::mall::{Act, SHOPS, STAKE, Shop, StockChange, Terms};
-use wmall_client::ChainClient;
 use wmall_proto::{BucketName, ErrorCode};
 
 use super::catalogue::{self, ImportArgs, SearchArgs, stars};
 use super::reports::{self, ReportCommand, SalesArgs};
-use crate::cmd::chain::account::{SignArgs, load};
-use crate::cmd::chain::amount::{Labels, parse_amount};
-use crate::cmd::chain::transaction::{ExecuteArgs, execute};
-use crate::cmd::context::Context;
+use crate::cmd::chain::prelude::*;
 use crate::cmd::equity::units::trimmed;
-use crate::cmd::loyalty::merchant::{Acting, MerchantOf, fields, parse_percent, point};
-use crate::exit::{Failure, Outcome};
+use crate::cmd::loyalty::merchant::{Acting, MerchantOf, parse_percent, point};
 
 #[derive(Debug, Args)]
 pub(crate) struct OpenArgs {
@@ -53,17 +45,22 @@ pub(crate) struct StockArgs {
 #[derive(Debug, Subcommand)]
 pub(crate) enum MallCommand {
     /// Open your shop and pay its stake, or change its terms. Terms that are not given stay as they are.
+    #[command(after_help = "wmall mall open --address-bucket addresses --referral 5 --earn 1 --key shop.key")]
     Open(OpenArgs),
     /// Stop taking orders. Open orders continue.
+    #[command(after_help = "wmall mall close --key shop.key")]
     Close(ExecuteArgs),
     /// Close your shop and withdraw its stake. It must have no open orders.
+    #[command(after_help = "wmall mall unstake --key shop.key")]
     Unstake(ExecuteArgs),
     /// Show a shop's terms and rating, proven.
+    #[command(after_help = "wmall mall shop TEA")]
     Shop {
         /// Symbol of the merchant's points, or its address.
         merchant: MerchantOf,
     },
     /// Save the secret that opens delivery addresses, for the staff that ships orders.
+    #[command(after_help = "wmall mall secret --key shop.key -O address.secret")]
     Secret {
         /// File to create.
         #[arg(short = 'O', long, value_name = "FILE")]
@@ -76,13 +73,16 @@ pub(crate) enum MallCommand {
     /// The columns are sku, product, name, variant, category, attributes, price, stock, limit, return_days,
     /// description and image. Others are ignored. An empty cell changes nothing, and products that the file does not
     /// name stay listed. docs/guides/shop.md has the details.
+    #[command(after_help = "wmall mall import catalogue.csv --bucket products --key shop.key")]
     Import(ImportArgs),
     /// List a shop's variants with their stock, as one validator reports them.
+    #[command(after_help = "wmall mall ls TEA")]
     Ls {
         /// Symbol of the merchant's points, or its address.
         merchant: MerchantOf,
     },
     /// Change the stock of a variant.
+    #[command(after_help = "wmall mall stock MUG --add 50 --reference delivery-7 --key shop.key")]
     Stock {
         /// The variant's SKU.
         sku: String,
@@ -95,6 +95,7 @@ pub(crate) enum MallCommand {
         acting: Acting,
     },
     /// Take variants off sale. Importing them again lists them again.
+    #[command(after_help = "wmall mall delist MUG --key shop.key")]
     Delist {
         /// Up to 64 SKUs.
         #[arg(required = true)]
@@ -103,13 +104,16 @@ pub(crate) enum MallCommand {
         acting: Acting,
     },
     /// Search the products of all shops, as one validator reports them.
+    #[command(after_help = "wmall mall search green tea --category Drinks")]
     Search(SearchArgs),
     /// Show a product with its variants, as one validator reports it.
+    #[command(after_help = "wmall mall product 1")]
     Product {
         /// The product's id, as `wmall mall search` prints it.
         id: u32,
     },
     /// Sum a shop's closed orders by day and product.
+    #[command(after_help = "wmall mall sales TEA --from 2026-01-01 --by product -O sales.csv")]
     Sales(SalesArgs),
     /// Buy and read reports on the sales of all shops by category.
     #[command(subcommand)]

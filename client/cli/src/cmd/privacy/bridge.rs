@@ -1,23 +1,10 @@
 //! `wmall bridge`: connects two chains, sends an asset between them, and relays the transfers.
 
-use std::path::PathBuf;
-use std::time::Duration;
-
-use clap::Subcommand;
-use schemars::JsonSchema;
-use serde::Serialize;
-use wmall_chain_api::{Hex, KeyFile};
 use wmall_chain_runtime::channels::{Act, Peer, Side, Transfer};
-use wmall_client::{ChainClient, ChainError, Relayed};
+use wmall_client::{ChainError, Relayed};
 
-use crate::cmd::chain::account::{Recipient, SignArgs, load};
-use crate::cmd::chain::amount::{AmountArgs, AssetOf, Labels};
-use crate::cmd::chain::council::propose;
-use crate::cmd::chain::transaction::{ExecuteArgs, execute};
-use crate::cmd::context::Context;
-use crate::cmd::parse::parse_duration;
-use crate::exit::{Failure, Outcome};
-use crate::output::{table, time};
+use crate::cmd::chain::amount::AmountArgs;
+use crate::cmd::chain::prelude::*;
 
 /// Pause between two passes of `relay --watch`, and after a pass with a failure, whose retries cost fees.
 const POLL: Duration = Duration::from_secs(1);
@@ -34,6 +21,9 @@ pub(crate) struct PeerArgs {
 pub(crate) enum BridgeCommand {
     /// Draft the council's decision to connect this chain to another. Both councils must do so.
     #[command(group = clap::ArgGroup::new("side").required(true))]
+    #[command(
+        after_help = "wmall bridge connect --peer channels/tea.toml --lock POINT --out connect.decision"
+    )]
     Connect {
         #[command(flatten)]
         peer: PeerArgs,
@@ -46,11 +36,11 @@ pub(crate) enum BridgeCommand {
         /// Symbol of the vouchers. [default: that of the peer's asset]
         #[arg(long, requires = "vouchers")]
         symbol: Option<String>,
-        /// File to write the draft to.
-        #[arg(long, value_name = "FILE")]
-        out: PathBuf,
+        #[command(flatten)]
+        out: DecisionFile,
     },
     /// Lock an amount, or burn vouchers, for an account on the other chain.
+    #[command(after_help = "wmall bridge send --peer channels/tea.toml $ACCOUNT --amount 25 --key shop.key")]
     Send {
         #[command(flatten)]
         peer: PeerArgs,
@@ -68,6 +58,7 @@ pub(crate) enum BridgeCommand {
         execute: ExecuteArgs,
     },
     /// Deliver or refund the open transfers in both directions. Anyone can run this.
+    #[command(after_help = "wmall bridge relay --peer channels/tea.toml --watch --key relay.key")]
     Relay {
         #[command(flatten)]
         peer: PeerArgs,
@@ -78,6 +69,7 @@ pub(crate) enum BridgeCommand {
         sign: SignArgs,
     },
     /// List the connected chains, and this chain's open transfers.
+    #[command(after_help = "wmall bridge ls")]
     Ls,
 }
 

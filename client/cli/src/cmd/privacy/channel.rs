@@ -1,12 +1,7 @@
 //! `wmall channel`. A client's channels are the configuration files `channels/NAME.toml` beside its own.
 
-use std::path::{Path, PathBuf};
-
-use clap::Subcommand;
-use schemars::JsonSchema;
-use serde::Serialize;
 use wmall_chain::{Config, InitOptions};
-use wmall_chain_api::{GenesisFiles, Hex};
+use wmall_chain_api::GenesisFiles;
 use wmall_chain_runtime::channels::channel_name;
 use wmall_chain_runtime::council::Ready;
 use wmall_client::{ChainConfig, ClientConfig};
@@ -15,14 +10,12 @@ use wmall_proto::identity::{Access, Scope};
 use wmall_proto::{MetadataAddress, NodeName};
 use wmall_rbft::Epoch;
 
-use crate::cmd::chain::account::{load, parse_key};
+use crate::cmd::chain::account::parse_key;
 use crate::cmd::chain::council::{self, CouncilCommand};
 use crate::cmd::chain::init::{self, ChainInitArgs};
-use crate::cmd::context::Context;
-use crate::cmd::files::{create_directory, replace};
+use crate::cmd::chain::prelude::*;
+use crate::cmd::files::create_directory;
 use crate::cmd::nodes::join::write_config;
-use crate::exit::{Failure, Outcome};
-use crate::output::{line, table};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ChannelCommand {
@@ -30,6 +23,9 @@ pub(crate) enum ChannelCommand {
     ///
     /// This needs an operator of the store, and makes all validators' keys on this machine. Members that keep their keys to
     /// themselves use `wmall chain genesis new --channel` instead.
+    #[command(
+        after_help = "wmall channel create tea --dir tea --validator a=10.0.0.1:7700 --validator b=10.0.0.2:7700 --validator c=10.0.0.3:7700 --validator d=10.0.0.4:7700"
+    )]
     Create {
         /// Name of the channel.
         name: NodeName,
@@ -37,6 +33,9 @@ pub(crate) enum ChannelCommand {
         chain: ChainInitArgs,
     },
     /// Prepare the validator of a new member, and its request to the channel's council.
+    #[command(
+        after_help = "wmall channel join --genesis tea/genesis --dir tea-e --validator e=10.0.0.5:7700"
+    )]
     Join {
         /// Directory with the channel's genesis.
         #[arg(long, value_name = "DIR")]
@@ -52,17 +51,18 @@ pub(crate) enum ChannelCommand {
         epoch: Option<u64>,
     },
     /// Draft the council's decision that removes a member's validator. The archive's key then changes.
+    #[command(after_help = "wmall channel leave tea $KEY --out leave.decision")]
     Leave {
         /// Name of the channel.
         name: NodeName,
         /// Public key of the validator, as `wmall channel ls` shows it.
         #[arg(value_parser = parse_key)]
         validator: Hex,
-        /// File to write the draft to.
-        #[arg(long, value_name = "FILE")]
-        out: PathBuf,
+        #[command(flatten)]
+        out: DecisionFile,
     },
     /// List this client's channels, and their members.
+    #[command(after_help = "wmall channel ls")]
     Ls,
 }
 

@@ -1,27 +1,14 @@
 //! `wmall credential`: weekly attributes from an issuer, and payments and polls under pseudonyms.
 
-use std::path::{Path, PathBuf};
-use std::time::Duration;
-
-use clap::Subcommand;
-use schemars::JsonSchema;
-use serde::Serialize;
 use wmall_chain_runtime::credentials::{
     Act, Allowance, Issuer, Purpose, PurposeId, PurposeTerms, end_of_week, week_of,
 };
-use wmall_client::{ChainClient, CredentialFile};
-use wmall_ledger::{AccountId, Body};
-use wmall_runtime::clock::now_ms;
+use wmall_client::CredentialFile;
 
 use super::hidden::MoveArgs;
-use crate::cmd::chain::account::{AccountOf, SignArgs, id_of, load, parse_account};
-use crate::cmd::chain::amount::{AssetOf, Labels, parse_amount};
-use crate::cmd::chain::transaction::{ExecuteArgs, execute, execute_proven};
-use crate::cmd::context::Context;
+use crate::cmd::chain::prelude::*;
+use crate::cmd::chain::transaction::execute_proven;
 use crate::cmd::files::{read_at_most, write_secret};
-use crate::cmd::parse::parse_duration;
-use crate::exit::{Failure, Outcome};
-use crate::output::{printable, time};
 
 const MAX_FILE_BYTES: u64 = 64 << 10;
 const MAX_HOLDERS: usize = 64;
@@ -67,6 +54,7 @@ pub(crate) struct OpenArgs {
 #[derive(Debug, Subcommand)]
 pub(crate) enum CredentialCommand {
     /// Make your account an issuer. Its attributes cannot change later.
+    #[command(after_help = "wmall credential issuer role level --key members.key")]
     Issuer {
         /// Names of 1 to 8 attributes.
         #[arg(required = true, value_name = "ATTRIBUTE")]
@@ -75,6 +63,7 @@ pub(crate) enum CredentialCommand {
         execute: ExecuteArgs,
     },
     /// As a holder, apply to an issuer, once.
+    #[command(after_help = "wmall credential apply $ACCOUNT --key alice.key")]
     Apply {
         /// The issuer: an address, id or key file.
         #[arg(value_parser = parse_account)]
@@ -83,6 +72,9 @@ pub(crate) enum CredentialCommand {
         execute: ExecuteArgs,
     },
     /// As an issuer, certify up to 64 holders for a week. Weeks start on Monday, in UTC.
+    #[command(
+        after_help = "wmall credential certify $ACCOUNT --set role=customer --set level=gold --key members.key"
+    )]
     Certify {
         /// The holders: addresses, ids or key files.
         #[arg(required = true, value_parser = parse_account, value_name = "HOLDER")]
@@ -97,6 +89,7 @@ pub(crate) enum CredentialCommand {
         execute: ExecuteArgs,
     },
     /// As a holder, save your current credential in a file. Keep the file secret.
+    #[command(after_help = "wmall credential fetch $ACCOUNT -O alice.credential --key alice.key")]
     Fetch {
         /// The issuer: an address, id or key file.
         #[arg(value_parser = parse_account)]
@@ -108,8 +101,14 @@ pub(crate) enum CredentialCommand {
         sign: SignArgs,
     },
     /// Open a purpose, such as a shop's offer or a poll, in which each holder has one pseudonym.
+    #[command(
+        after_help = "wmall credential open menu --issuer $ACCOUNT --require level=gold --option tea --option noodles --key shop.key"
+    )]
     Open(OpenArgs),
     /// Prove your attributes, and make a fresh key the session of your pseudonym until the week ends.
+    #[command(
+        after_help = "wmall credential enrol $ACCOUNT menu --credential alice.credential --key session.key"
+    )]
     Enrol {
         #[command(flatten)]
         purpose: PurposeArgs,
@@ -120,6 +119,9 @@ pub(crate) enum CredentialCommand {
         execute: ExecuteArgs,
     },
     /// As a session, pay the purpose's owner under your pseudonym.
+    #[command(
+        after_help = "wmall credential pay $ACCOUNT lounge --amount 2.50 --asset POINT --key session.key"
+    )]
     Pay {
         #[command(flatten)]
         purpose: PurposeArgs,
@@ -127,6 +129,7 @@ pub(crate) enum CredentialCommand {
         payment: MoveArgs,
     },
     /// As a session, cast your pseudonym's only vote.
+    #[command(after_help = "wmall credential vote $ACCOUNT menu tea --key session.key")]
     Vote {
         #[command(flatten)]
         purpose: PurposeArgs,
@@ -136,6 +139,7 @@ pub(crate) enum CredentialCommand {
         execute: ExecuteArgs,
     },
     /// Show a purpose's terms and votes, verified by a proof.
+    #[command(after_help = "wmall credential show $ACCOUNT menu")]
     Show(PurposeArgs),
 }
 

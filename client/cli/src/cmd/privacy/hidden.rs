@@ -1,28 +1,16 @@
 //! `wmall hidden`: shields an asset, pays hidden amounts of it, and audits such payments.
 
-use std::path::{Path, PathBuf};
-
-use clap::Subcommand;
-use schemars::JsonSchema;
-use serde::Serialize;
-use wmall_chain_api::KeyFile;
 use wmall_chain_runtime::payments::REFERENCE_USED;
 use wmall_chain_runtime::point::POINT;
 use wmall_chain_runtime::shielded::{Act, Pool};
-use wmall_client::{AuditedNote, ChainClient, OwnNote, Payment, SigningAs};
-use wmall_ledger::json::Decimal;
-use wmall_ledger::{AccountId, AssetId, encode};
+use wmall_client::{AuditedNote, OwnNote, Payment, SigningAs};
+use wmall_ledger::encode;
 
 use super::private::ensure_registered;
-use crate::cmd::chain::account::{Recipient, SignArgs, load};
-use crate::cmd::chain::amount::{AmountArgs, AssetOf, Labels};
-use crate::cmd::chain::council::propose;
+use crate::cmd::chain::amount::AmountArgs;
 use crate::cmd::chain::draft::read_draft;
-use crate::cmd::chain::transaction::{ExecuteArgs, execute, execute_proven, repeated};
-use crate::cmd::context::Context;
-use crate::cmd::files::replace;
-use crate::exit::{Failure, Outcome};
-use crate::output::table;
+use crate::cmd::chain::prelude::*;
+use crate::cmd::chain::transaction::{execute_proven, repeated};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct MoveArgs {
@@ -42,6 +30,7 @@ pub(crate) struct MoveArgs {
 pub(crate) enum HiddenCommand {
     /// As an asset's issuer, allow hidden amounts, or change the auditor.
     #[command(mut_arg("key", |key| key.required(false).default_value_if("out", clap::builder::ArgPredicate::IsPresent, "-")))]
+    #[command(after_help = "wmall hidden enable --asset TEA --key shop.key")]
     Enable {
         /// Symbol or id of the asset.
         #[arg(long, default_value = "0")]
@@ -56,8 +45,10 @@ pub(crate) enum HiddenCommand {
         execute: ExecuteArgs,
     },
     /// Move an amount from your public balance to your hidden one. This amount is public.
+    #[command(after_help = "wmall hidden shield --amount 100 --asset TEA --key alice.key")]
     Shield(MoveArgs),
     /// Pay a hidden amount. The two accounts stay visible.
+    #[command(after_help = "wmall hidden transfer $ACCOUNT --amount 12.50 --asset TEA --key alice.key")]
     Transfer {
         /// Address or id of the recipient, who must have run `wmall private register`.
         to: Recipient,
@@ -65,8 +56,10 @@ pub(crate) enum HiddenCommand {
         args: MoveArgs,
     },
     /// Move an amount from your hidden balance to your public one. This amount is public.
+    #[command(after_help = "wmall hidden unshield --amount 10 --asset TEA --key bob.key")]
     Unshield(MoveArgs),
     /// Recover your notes from the chain, and show their sum.
+    #[command(after_help = "wmall hidden balance --asset TEA --key bob.key")]
     Balance {
         /// Symbol or id of the asset.
         #[arg(long, default_value = "0")]
@@ -75,6 +68,7 @@ pub(crate) enum HiddenCommand {
         sign: SignArgs,
     },
     /// As an asset's auditor, read the amounts of a draft.
+    #[command(after_help = "wmall hidden audit payment.draft --sign --key auditor.key")]
     Audit {
         /// File that a payment with --draft has written.
         file: PathBuf,

@@ -1,24 +1,12 @@
 //! `wmall private`: records that only a collection's members can read, each with a commitment on the chain.
 
-use std::path::{Path, PathBuf};
-
-use clap::Subcommand;
-use schemars::JsonSchema;
-use serde::Serialize;
-use wmall_chain_api::{Hex, KeyFile};
 use wmall_chain_runtime::private::{Act, READERS};
-use wmall_client::{
-    ChainClient, Client, Disclosure, MAX_PRIVATE_BYTES, PrivateError, PrivateRecords, ReaderKey, Regrant,
-};
+use wmall_client::{Client, Disclosure, MAX_PRIVATE_BYTES, PrivateError, PrivateRecords, ReaderKey, Regrant};
 use wmall_proto::{BucketName, FileId};
 
-use crate::cmd::chain::account::{Recipient, SignArgs, load};
 use crate::cmd::chain::export::load_genesis;
-use crate::cmd::chain::transaction::{ExecuteArgs, execute};
-use crate::cmd::context::Context;
+use crate::cmd::chain::prelude::*;
 use crate::cmd::files::{read_at_most, write_secret};
-use crate::exit::{Failure, Outcome};
-use crate::output::{Listing, time};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct CollectionArgs {
@@ -39,8 +27,10 @@ pub(crate) struct RecordArgs {
 #[derive(Debug, Subcommand)]
 pub(crate) enum PrivateCommand {
     /// Publish your account's reader key, so that others can send it records and hidden amounts.
+    #[command(after_help = "wmall private register --key shop.key")]
     Register(ExecuteArgs),
     /// Create a collection, with your account as its owner and first member.
+    #[command(after_help = "wmall private create invoices --bucket invoices --key shop.key")]
     Create {
         #[command(flatten)]
         of: CollectionArgs,
@@ -52,6 +42,7 @@ pub(crate) enum PrivateCommand {
         immutable: bool,
     },
     /// As the owner, add a member, and give it the keys of all records. It is safe to repeat.
+    #[command(after_help = "wmall private grant invoices $ACCOUNT --key shop.key")]
     Grant {
         #[command(flatten)]
         of: CollectionArgs,
@@ -65,6 +56,7 @@ pub(crate) enum PrivateCommand {
         rewrite: bool,
     },
     /// Encrypt and store a file of up to 64 MiB, commit to it on the chain, and print its id.
+    #[command(after_help = "wmall private put invoices invoice.pdf --key shop.key")]
     Put {
         #[command(flatten)]
         of: CollectionArgs,
@@ -72,6 +64,7 @@ pub(crate) enum PrivateCommand {
         file: PathBuf,
     },
     /// Decrypt a record, and check it against its commitment.
+    #[command(after_help = "wmall private get invoices $ID -O invoice.pdf --key shop.key")]
     Get {
         #[command(flatten)]
         record: RecordArgs,
@@ -80,11 +73,13 @@ pub(crate) enum PrivateCommand {
         out: PathBuf,
     },
     /// List a collection's records, as one validator reports them.
+    #[command(after_help = "wmall private ls invoices")]
     Ls {
         /// Name of the collection.
         collection: String,
     },
     /// Write a file that reveals one record, and proves it to anyone who has the genesis.
+    #[command(after_help = "wmall private disclose invoices $ID -O invoice.disclosure --key shop.key")]
     Disclose {
         #[command(flatten)]
         record: RecordArgs,
@@ -93,6 +88,7 @@ pub(crate) enum PrivateCommand {
         out: PathBuf,
     },
     /// Verify a disclosure offline.
+    #[command(after_help = "wmall private verify invoice.disclosure --genesis genesis -O invoice.pdf")]
     Verify {
         /// File that `disclose` has written.
         file: PathBuf,
@@ -104,10 +100,12 @@ pub(crate) enum PrivateCommand {
         out: Option<PathBuf>,
     },
     /// As the owner or the author, delete a record's file for good. Its commitment stays.
+    #[command(after_help = "wmall private purge invoices $ID --key shop.key")]
     Purge(RecordArgs),
     /// As the owner, find records by their commitments after the store's metadata was restored or rebuilt.
     ///
     /// Also repeats the purges and the changes of members that the restore undid.
+    #[command(after_help = "wmall private recover invoices --files recovered.files --key shop.key")]
     Recover {
         #[command(flatten)]
         of: CollectionArgs,

@@ -133,7 +133,6 @@ impl Action for Act {
 impl Referenced {
     /// Returns the first use if `receipt` belongs to a retry that had no effect.
     pub fn repeated_by(receipt: &Receipt) -> Option<Self> {
-        let event = receipt.events.iter().find(|event| event.module == PAYMENTS_MODULE)?;
-        decode(&event.data).ok().map(|Event::Repeated(first)| first)
+        events_in(PAYMENTS_MODULE, receipt).last().map(|Event::Repeated(first)| first)
     }
 }

@@ -4,7 +4,8 @@ use wmall_ledger::HoldTerms;
 
 use super::action::{Act, Event, NAME, content_of};
 use super::error::Error;
-use super::state::{MAX_HOLD_DAYS, MAX_REFERENCE, REFERENCE_RULE, REFERENCES, Referenced};
+use super::parameters::MAX_HOLD_DAYS;
+use super::state::{MAX_REFERENCE, REFERENCE_RULE, REFERENCES, Referenced};
 use crate::issuers::check_issuer;
 use crate::modules::prelude::*;
 

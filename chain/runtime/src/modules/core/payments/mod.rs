@@ -6,6 +6,7 @@
 mod action;
 mod error;
 mod execute;
+mod parameters;
 mod query;
 mod state;
 
@@ -21,7 +22,6 @@ pub(crate) use self::execute::once;
 use self::execute::{apply, use_reference};
 pub use self::query::OpenHold;
 use self::query::Query;
-use self::state::MAX_HOLD_DAYS;
 pub(crate) use self::state::REFERENCE_RULE;
 pub use self::state::{MAX_MEMO, MAX_REFERENCE, REFERENCES, Referenced};
 use crate::modules::prelude::*;
@@ -35,7 +35,7 @@ impl Module for Payments {
     const NUMBER: u16 = PAYMENTS_MODULE;
     const NAME: &'static str = NAME;
     const SINCE: u16 = 2;
-    const PARAMETERS: &'static [ModuleParameter] = &[MAX_HOLD_DAYS];
+    const PARAMETERS: &'static [ModuleParameter] = parameters::ALL;
     const ERRORS: &'static [ResultCode] = Error::ALL;
     const DUE_IS_BATCH: bool = false;
     // A key of this table cannot be found without the reference, and its value has no amount.

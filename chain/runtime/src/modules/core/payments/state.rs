@@ -9,13 +9,6 @@ pub const MAX_REFERENCE: usize = 128;
 /// The references that have been used, by sender and text.
 pub const REFERENCES: Table<(AccountId, String), Referenced> = Table::new(PAYMENTS_MODULE, "references");
 pub(crate) const REFERENCE_RULE: &str = "a reference has 1 to 128 bytes, without control characters";
-pub(super) const MAX_HOLD_DAYS: ModuleParameter = ModuleParameter {
-    name: "payments.max_hold_days",
-    about: "Maximum duration of a hold, in days",
-    default: 30,
-    range: (1, 3660),
-    since: 2,
-};
 
 /// The first use of a reference.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]

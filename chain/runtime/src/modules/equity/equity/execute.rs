@@ -4,7 +4,7 @@ use wmall_ledger::{AssetTerms, fee_pot, held};
 
 use super::action::{Beneficiaries, Committee, Due};
 use super::error::Error;
-use super::income;
+use super::parameters::PERIOD;
 use super::state::{GRANTS, Grant};
 use super::vesting::{Allocation, LAST_MONTH, months_after};
 use crate::modules::prelude::*;
@@ -59,7 +59,7 @@ pub(super) fn release(context: &mut Context<'_, '_>, month: u32) -> Outcome {
 }
 
 pub(super) fn schedule_split(context: &mut Context<'_, '_>) {
-    context.schedule(Time(after(context, &income::PERIOD)), encode(&Due::Split));
+    context.schedule(Time(after(context, &PERIOD)), encode(&Due::Split));
 }
 
 pub(super) fn list(context: &mut Context<'_, '_>) -> Outcome {

@@ -1,27 +1,13 @@
 //! Splits the network's income between dividends, buyback and the treasury, and pays the dividends.
 
 use super::error::Error;
+use super::parameters::{BUYBACK_SHARE, DIVIDEND, PERIOD};
 use crate::modules::prelude::*;
 use crate::point::{POINT, point};
-use crate::wmall::{BUYBACK, DIVIDENDS, INCOME, Request, listed, parameter, treasury};
+use crate::wmall::{BUYBACK, DIVIDENDS, INCOME, Request, listed, treasury};
 
 /// What has become of the income so far.
 pub const INCOME_TOTALS: Table<(), Income> = Table::new(EQUITY_MODULE, "income");
-
-pub(super) const PERIOD: ModuleParameter = parameter(
-    "equity.income_period_s",
-    "Time between two splits of the income, in seconds",
-    DAY_S,
-    (10, 90 * DAY_S),
-);
-pub(super) const DIVIDEND: ModuleParameter =
-    parameter("equity.dividend_bps", "The dividends' share of the income, in basis points", 5000, (0, BPS));
-pub(super) const BUYBACK_SHARE: ModuleParameter = parameter(
-    "equity.buyback_bps",
-    "The buyback's share of the income, as far as the dividends leave it, in basis points",
-    2000,
-    (0, BPS),
-);
 
 /// The totals of all splits, in units of POINT.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]

@@ -4,6 +4,7 @@ mod action;
 mod error;
 mod execute;
 mod income;
+mod parameters;
 mod query;
 mod state;
 mod vesting;
@@ -31,7 +32,7 @@ impl Module for Equity {
     const NAME: &'static str = "equity";
     const SINCE: u16 = 3;
     const HAS_DECISIONS: bool = true;
-    const PARAMETERS: &'static [ModuleParameter] = &[income::PERIOD, income::DIVIDEND, income::BUYBACK_SHARE];
+    const PARAMETERS: &'static [ModuleParameter] = parameters::ALL;
     const ERRORS: &'static [ResultCode] = Error::ALL;
     const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&WMALL, &LISTED, &GRANTS, &INCOME_TOTALS];
     type Act = Act;

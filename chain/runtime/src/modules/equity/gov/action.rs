@@ -66,8 +66,7 @@ pub(crate) enum Event {
 
 /// Returns the id of the proposal that a transaction has opened.
 pub fn proposed_in(receipt: &Receipt) -> Option<u64> {
-    let event = receipt.events.iter().find(|event| event.module == GOV_MODULE)?;
-    decode(&event.data).ok().map(|Event::Proposed { proposal }| proposal)
+    events_in(GOV_MODULE, receipt).last().map(|Event::Proposed { proposal }| proposal)
 }
 
 impl Action for Act {

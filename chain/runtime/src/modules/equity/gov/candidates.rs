@@ -5,9 +5,9 @@ use wmall_rbft::{ChainId, Checker, Signature, Signer, Zip215};
 
 use super::error::Error;
 use super::locks::{self, Lock, active_sender};
+use super::parameters::{PENALTY, STAKE};
 use crate::members::{self, MEMBERS, Role, Status};
 use crate::modules::prelude::*;
-use crate::wmall::{ONE_WMALL, WMALL_SUPPLY, parameter};
 
 /// Maximum number of candidates.
 pub const MAX_CANDIDATES: usize = 100;
@@ -20,19 +20,6 @@ pub const NODES: Table<PublicKey, NodeOwner> = Table::new(GOV_MODULE, "nodes");
 const NODE_OF: Table<AccountId, PublicKey> = Table::new(GOV_MODULE, "node-of");
 /// The keys that have equivocated.
 pub const OFFENDERS: Table<PublicKey, ()> = Table::new(GOV_MODULE, "offenders");
-
-pub(super) const STAKE: ModuleParameter = parameter(
-    "gov.stake",
-    "A candidate's stake, in 0.000001 WMALL",
-    100_000 * ONE_WMALL,
-    (0, WMALL_SUPPLY / 1000),
-);
-pub(super) const PENALTY: ModuleParameter = parameter(
-    "gov.penalty_bps",
-    "The share of the stake that equivocation costs, in basis points",
-    2000,
-    (0, BPS),
-);
 
 /// A node's statement that it runs for a member.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]

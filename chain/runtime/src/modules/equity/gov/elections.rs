@@ -7,9 +7,9 @@ use super::candidates::candidates;
 use super::due::Due;
 use super::error::Error;
 use super::locks::{self, Lock};
+use super::parameters::{BALLOT, TERM};
 use super::rotation::MAX_SEATS;
 use crate::modules::prelude::*;
-use crate::wmall::parameter;
 
 /// The election that is open, or else the last one.
 pub const ELECTION: Table<(), Election> = Table::new(GOV_MODULE, "election");
@@ -17,15 +17,6 @@ pub const ELECTION: Table<(), Election> = Table::new(GOV_MODULE, "election");
 pub const RANKING: Table<(), Vec<AccountId>> = Table::new(GOV_MODULE, "ranking");
 /// Each voter's last ballot: the election's number, the weight, and the candidates.
 const BALLOTS: Table<AccountId, (u32, u64, Vec<AccountId>)> = Table::new(GOV_MODULE, "election-ballots");
-
-pub(super) const TERM: ModuleParameter = parameter(
-    "gov.term_s",
-    "Time from the start of an election to the next, in seconds",
-    180 * DAY_S,
-    (10, 732 * DAY_S),
-);
-pub(super) const BALLOT: ModuleParameter =
-    parameter("gov.election_s", "Time to vote in an election, in seconds", 7 * DAY_S, (10, 30 * DAY_S));
 
 /// An election.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]

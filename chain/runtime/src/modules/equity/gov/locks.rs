@@ -5,9 +5,10 @@
 
 use super::due::Due;
 use super::error::Error;
+use super::parameters::{MAX_WEIGHT, UNLOCK};
 use crate::members::{self, Member, Status};
 use crate::modules::prelude::*;
-use crate::wmall::{LOCKS, ONE_WMALL, listed, parameter};
+use crate::wmall::{LOCKS, ONE_WMALL, listed};
 
 /// Each member's locked WMALL.
 pub const LOCKED: Table<AccountId, Lock> = Table::new(GOV_MODULE, "locks");
@@ -17,11 +18,6 @@ pub const VOTERS: Table<AccountId, Voter> = Table::new(GOV_MODULE, "voters");
 pub(super) const TOTAL_WEIGHT: Table<(), u64> = Table::new(GOV_MODULE, "total-weight");
 /// The end of the last vote or election that has been opened.
 const VOTES_UNTIL: Table<(), u64> = Table::new(GOV_MODULE, "votes-until");
-
-pub(super) const MAX_WEIGHT: ModuleParameter =
-    parameter("gov.max_weight", "Largest voting weight of a member or group", 3000, (1, 31_623));
-pub(super) const UNLOCK: ModuleParameter =
-    parameter("gov.unlock_s", "Time until unlocked WMALL returns, in seconds", 28 * DAY_S, (10, 366 * DAY_S));
 
 /// A member's WMALL in the module's account. All of it earns dividends.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]

@@ -7,6 +7,7 @@ mod elections;
 mod error;
 mod execute;
 mod locks;
+mod parameters;
 mod proposals;
 mod query;
 mod roll_call;
@@ -41,20 +42,7 @@ impl Module for Gov {
     const NUMBER: u16 = GOV_MODULE;
     const NAME: &'static str = NAME;
     const SINCE: u16 = 3;
-    const PARAMETERS: &'static [ModuleParameter] = &[
-        roll_call::SEATS,
-        elections::TERM,
-        elections::BALLOT,
-        roll_call::INTERVAL,
-        candidates::STAKE,
-        candidates::PENALTY,
-        locks::MAX_WEIGHT,
-        locks::UNLOCK,
-        proposals::DEPOSIT,
-        proposals::VOTING,
-        proposals::DELAY,
-        proposals::QUORUM,
-    ];
+    const PARAMETERS: &'static [ModuleParameter] = parameters::ALL;
     const ERRORS: &'static [ResultCode] = Error::ALL;
     const HAS_DECISIONS: bool = true;
     const ENACTS_PROPOSALS: bool = true;

@@ -6,10 +6,11 @@ use super::candidates::{OFFENDERS, candidates};
 use super::due::Due;
 use super::error::Error;
 use super::locks::{self, TOTAL_WEIGHT, active_sender};
+use super::parameters::{DELAY, DEPOSIT, QUORUM, VOTING};
 use crate::council::Act as Decision;
 use crate::framework::module::Decree;
 use crate::modules::prelude::*;
-use crate::wmall::{ONE_WMALL, PROPOSAL_DEPOSITS, WMALL_SUPPLY, listed, parameter, treasury};
+use crate::wmall::{PROPOSAL_DEPOSITS, listed, treasury};
 
 /// Maximum length of a proposal's title in bytes.
 pub const MAX_TITLE: usize = 128;
@@ -29,27 +30,6 @@ pub(super) const LAST_ID: Table<(), u64> = Table::new(GOV_MODULE, "last-proposal
 const OPEN: Table<(), Vec<AccountId>> = Table::new(GOV_MODULE, "proposers");
 /// Each voter's choice and weight in a community proposal.
 const BALLOTS: Table<(u64, AccountId), (bool, u64)> = Table::new(GOV_MODULE, "ballots");
-
-pub(super) const DEPOSIT: ModuleParameter = parameter(
-    "gov.deposit",
-    "A proposal's deposit, in 0.000001 WMALL",
-    1000 * ONE_WMALL,
-    (0, WMALL_SUPPLY / 1000),
-);
-pub(super) const VOTING: ModuleParameter =
-    parameter("gov.voting_s", "Time to vote on a proposal, in seconds", 7 * DAY_S, (10, 30 * DAY_S));
-pub(super) const DELAY: ModuleParameter = parameter(
-    "gov.delay_s",
-    "Time from the end of a vote to the execution, in seconds",
-    2 * DAY_S,
-    (0, 30 * DAY_S),
-);
-pub(super) const QUORUM: ModuleParameter = parameter(
-    "gov.quorum_bps",
-    "The share of all voting weight that must vote on a community proposal, in basis points",
-    2000,
-    (0, 6667),
-);
 
 /// An action that only the council could send. The fields are those of a transaction's body.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]

@@ -7,10 +7,11 @@ use super::candidates::{CANDIDATES, Candidate, MAX_CANDIDATES, NODES, OFFENDERS,
 use super::due::Due;
 use super::elections::RANKING;
 use super::error::Error;
-use super::rotation::{Incumbent, MAX_SEATS, MIN_SEATS, next_seats};
+use super::parameters::{INTERVAL, SEATS};
+use super::rotation::{Incumbent, MIN_SEATS, next_seats};
 use crate::members::{MEMBERS, Status};
 use crate::modules::prelude::*;
-use crate::wmall::{faulty, is_handed_over, parameter};
+use crate::wmall::{faulty, is_handed_over};
 
 /// The roll call that is open, if any.
 pub const ROLL_CALL: Table<(), RollCall> = Table::new(GOV_MODULE, "roll-call");
@@ -23,11 +24,6 @@ pub(crate) const ATTENDANCE: Table<(), Vec<(AccountId, u64)>> = Table::new(GOV_M
 const MAX_MISSES: u32 = 3;
 /// The time to answer. It is short, so that seats do not change on outdated answers.
 const ANSWER_MS: u64 = 60_000;
-
-pub(super) const INTERVAL: ModuleParameter =
-    parameter("gov.roll_call_s", "Time between two roll calls, in seconds", 3600, (10, DAY_S));
-pub(super) const SEATS: ModuleParameter =
-    parameter("gov.seats", "Largest number of seats", MAX_SEATS as u64, (MIN_SEATS as u64, MAX_SEATS as u64));
 
 /// A roll call.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]

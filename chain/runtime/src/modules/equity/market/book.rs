@@ -5,12 +5,13 @@ use std::ops::RangeInclusive;
 use wmall_ledger::HoldTerms;
 
 use super::error::Error;
+use super::parameters::{INTERVAL, MAX_COMMISSION, MAX_LIFE, MIN_VALUE};
 use crate::exchange::{PRICES, Price};
 use crate::members::{self, Role};
 use crate::modules::prelude::*;
-use crate::point::{MAX_AMOUNT, in_point, point};
+use crate::point::{in_point, point};
 use crate::points::MERCHANTS;
-use crate::wmall::{CLEARING, WMALL, parameter};
+use crate::wmall::{CLEARING, WMALL};
 
 /// Maximum number of orders on each side of a book.
 pub const MAX_SIDE: usize = 256;
@@ -23,19 +24,6 @@ pub const PAIRS: Table<AssetId, Pair> = Table::new(MARKET_MODULE, "pairs");
 pub const ORDERS: Table<Position, Order> = Table::new(MARKET_MODULE, "orders");
 /// The positions of the open orders, by owner and id; see [`own_place`].
 pub(super) const OWN_ORDERS: Table<Position, u128> = Table::new(MARKET_MODULE, "own-orders");
-
-pub(super) const INTERVAL: ModuleParameter =
-    parameter("market.auction_interval_s", "Time between two auctions, in seconds", 60, (1, DAY_S));
-pub(super) const MAX_LIFE: ModuleParameter = parameter(
-    "market.max_order_s",
-    "Longest validity of an order, in seconds",
-    30 * DAY_S,
-    (60, 366 * DAY_S),
-);
-pub(super) const MIN_VALUE: ModuleParameter =
-    parameter("market.min_order", "Smallest value of an order, in units of POINT", 10_000, (1, MAX_AMOUNT));
-pub(super) const MAX_COMMISSION: ModuleParameter =
-    parameter("market.max_commission_bps", "Largest commission of a broker, in basis points", 50, (0, 1000));
 
 /// Whether an order buys or sells its asset for POINT.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]

@@ -6,6 +6,7 @@ mod book;
 pub(crate) mod clearing;
 mod error;
 mod execute;
+mod parameters;
 mod query;
 mod treasury;
 
@@ -20,7 +21,6 @@ use self::error::Error;
 use self::execute::swap;
 use self::query::Query;
 pub use self::query::{Book, Level, TreasuryQuote};
-use self::treasury::MARGIN;
 pub use self::treasury::{AUCTIONS, Auction, OFFER, Offer};
 use crate::exchange::PRICES;
 use crate::modules::prelude::*;
@@ -34,8 +34,7 @@ impl Module for Market {
     const NAME: &'static str = "market";
     const SINCE: u16 = 3;
     const HAS_DECISIONS: bool = true;
-    const PARAMETERS: &'static [ModuleParameter] =
-        &[book::INTERVAL, book::MAX_LIFE, book::MIN_VALUE, book::MAX_COMMISSION, MARGIN];
+    const PARAMETERS: &'static [ModuleParameter] = parameters::ALL;
     const ERRORS: &'static [ResultCode] = Error::ALL;
     const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&AUCTIONS];
     type Act = Act;

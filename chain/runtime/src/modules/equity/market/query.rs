@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::book::{MAX_ORDERS, MAX_SIDE, ORDERS, OWN_ORDERS, Order, PAIRS, Side, orders_of, side_of};
-use super::treasury::{self, AUCTIONS, Auction, MARGIN, OFFER, RECENT, USED};
+use super::parameters::MARGIN;
+use super::treasury::{self, AUCTIONS, Auction, OFFER, RECENT, USED};
 use crate::exchange::Price;
 use crate::modules::prelude::*;
 use crate::point::POINT;

@@ -4,10 +4,11 @@ use std::ops::RangeInclusive;
 
 use super::book::{Pair, Side};
 use super::error::Error;
+use super::parameters::MARGIN;
 use crate::exchange::{Price, within_limit};
 use crate::modules::prelude::*;
 use crate::point::point;
-use crate::wmall::{Request, WMALL_DECIMALS, listed, parameter, treasury};
+use crate::wmall::{Request, WMALL_DECIMALS, listed, treasury};
 
 /// The last 1,024 auctions of each asset that have traded, by asset and number.
 pub const AUCTIONS: Table<Position, Auction> = Table::new(MARKET_MODULE, "auctions");
@@ -18,13 +19,6 @@ pub(super) const USED: Table<Side, (u64, u64)> = Table::new(MARKET_MODULE, "offe
 
 /// The number of auctions whose prices count as recent.
 pub(super) const RECENT: u64 = 8;
-
-pub(super) const MARGIN: ModuleParameter = parameter(
-    "market.margin_bps",
-    "Distance of the treasury's prices and the buyback's bid from recent prices, in basis points",
-    200,
-    (0, 2000),
-);
 
 /// An auction that has traded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]

@@ -2,7 +2,8 @@
 
 use super::action::Due;
 use super::error::Error;
-use super::state::{self, BUDGET, COMMUNITY, Earnings, MAX_REBATE, OPEN_PERIOD, PERIOD, PERIODS, Period};
+use super::parameters::{COMMUNITY, MAX_REBATE, PERIOD};
+use super::state::{self, BUDGET, Earnings, OPEN_PERIOD, PERIODS, Period};
 use crate::members::{self, Role};
 use crate::modules::prelude::*;
 use crate::point::point;

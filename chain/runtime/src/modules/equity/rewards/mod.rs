@@ -3,6 +3,7 @@
 mod action;
 mod error;
 mod execute;
+mod parameters;
 mod query;
 mod state;
 mod storage;
@@ -17,8 +18,6 @@ use self::execute::{begin, claim, close, count_fees, join};
 use self::query::Query;
 pub use self::query::{Overview, is_unattested};
 pub use self::state::{BUDGET, Budget, EARNINGS, Earnings, OPEN_PERIOD, PERIODS, Period};
-use self::state::{COMMUNITY, MAX_REBATE, PERIOD};
-use self::storage::WEIGHTS;
 pub use self::storage::{
     ATTESTORS, Attestors, MAX_ATTESTORS, MAX_NODES, NODE_REWARDS, NodeFigures, NodeReward, PAYOUTS,
     Registration,
@@ -33,8 +32,7 @@ impl Module for Rewards {
     const NAME: &'static str = "rewards";
     const SINCE: u16 = 3;
     const HAS_DECISIONS: bool = true;
-    const PARAMETERS: &'static [ModuleParameter] =
-        &[PERIOD, MAX_REBATE, COMMUNITY, WEIGHTS[0], WEIGHTS[1], WEIGHTS[2]];
+    const PARAMETERS: &'static [ModuleParameter] = parameters::ALL;
     const ERRORS: &'static [ResultCode] = Error::ALL;
     type Act = Act;
     type Due = Due;

@@ -2,7 +2,7 @@
 
 use crate::modules::prelude::*;
 use crate::point::POINT;
-use crate::wmall::{REWARDS, Request, parameter, treasury};
+use crate::wmall::{REWARDS, Request, treasury};
 
 /// The budgets per period.
 pub const BUDGET: Table<(), Budget> = Table::new(REWARDS_MODULE, "budget");
@@ -12,21 +12,6 @@ pub const OPEN_PERIOD: Table<(), Period> = Table::new(REWARDS_MODULE, "open-peri
 pub const PERIODS: Table<Position, Period> = Table::new(REWARDS_MODULE, "periods");
 /// What each account has earned.
 pub const EARNINGS: Table<AccountId, Earnings> = Table::new(REWARDS_MODULE, "earnings");
-
-pub(super) const PERIOD: ModuleParameter =
-    parameter("rewards.period_s", "Length of a period of rewards, in seconds", 30 * DAY_S, (10, 366 * DAY_S));
-pub(super) const MAX_REBATE: ModuleParameter = parameter(
-    "rewards.max_rebate_bps",
-    "Largest reward for trade, in basis points of the treasury's share of its fees",
-    5000,
-    (0, 9000),
-);
-pub(super) const COMMUNITY: ModuleParameter = parameter(
-    "rewards.community_bps",
-    "The share of a merchant's fees that counts for its community, in basis points",
-    2000,
-    (0, BPS),
-);
 
 /// The most that the treasury pays per period, in units of POINT.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]

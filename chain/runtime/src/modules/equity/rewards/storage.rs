@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use wmall_rbft::{ChainId, Checker, Signature, Zip215};
 
 use super::error::Error;
+use super::parameters::{DOUBLE, SINGLE, UNPROTECTED};
 use super::state::{Earnings, OPEN_PERIOD, Period, draw};
 use crate::modules::prelude::*;
-use crate::wmall::parameter;
 
 /// Maximum number of attestors.
 pub const MAX_ATTESTORS: usize = 7;
@@ -27,26 +27,7 @@ pub(super) const REPORTS: Table<Position, (AccountId, Vec<NodeFigures>)> =
 pub const NODE_REWARDS: Table<Position, Vec<NodeReward>> = Table::new(REWARDS_MODULE, "node-rewards");
 
 /// The weights of the redundancy classes.
-pub(super) const WEIGHTS: [ModuleParameter; 3] = [
-    parameter(
-        "rewards.unprotected_bps",
-        "Weight of bytes in pools that survive no loss, in basis points",
-        2500,
-        (0, BPS),
-    ),
-    parameter(
-        "rewards.single_bps",
-        "Weight of bytes in pools that survive one loss, in basis points",
-        7500,
-        (0, BPS),
-    ),
-    parameter(
-        "rewards.double_bps",
-        "Weight of bytes in pools that survive more, in basis points",
-        BPS,
-        (0, BPS),
-    ),
-];
+const WEIGHTS: [ModuleParameter; 3] = [UNPROTECTED, SINGLE, DOUBLE];
 
 /// The accounts that report on the store.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]

@@ -91,8 +91,7 @@ pub enum Event {
 impl Event {
     /// Returns the events of this module in a receipt.
     pub fn of(receipt: &Receipt) -> impl Iterator<Item = Self> {
-        let own = receipt.events.iter().filter(|event| event.module == EXCHANGE_MODULE);
-        own.filter_map(|event| decode(&event.data).ok())
+        events_in(EXCHANGE_MODULE, receipt)
     }
 }
 

@@ -2,8 +2,8 @@
 
 use super::action::{Event, NAME};
 use super::error::Error;
+use super::parameters::{DELAY, FEE, MAX_CHANGE, MAX_VALIDITY, SPREAD};
 use super::rate::{FeeMode, PRICES, Posted, Price, RATES, Rate};
-use super::state::{DELAY, FEE, MAX_CHANGE, MAX_VALIDITY, SPREAD};
 use crate::members::{self, Right};
 use crate::modules::prelude::*;
 use crate::points::{self, PROGRAMS, Program};

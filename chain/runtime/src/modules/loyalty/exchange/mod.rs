@@ -3,9 +3,9 @@
 mod action;
 mod error;
 mod execute;
+mod parameters;
 mod query;
 mod rate;
-mod state;
 
 use self::action::NAME;
 pub use self::action::{Act, Event};
@@ -15,7 +15,6 @@ use self::execute::{change_rate, convert, post_price};
 use self::query::Query;
 pub(crate) use self::rate::as_price;
 pub use self::rate::{FeeMode, PRICE_DECIMALS, PRICES, Posted, Price, RATES, Rate};
-use self::state::{DELAY, FEE, MAX_CHANGE, MAX_VALIDITY, SPREAD};
 use crate::modules::prelude::*;
 use crate::payments::once;
 use crate::point::in_point;
@@ -26,7 +25,7 @@ impl Module for Exchange {
     const NUMBER: u16 = EXCHANGE_MODULE;
     const NAME: &'static str = NAME;
     const SINCE: u16 = 2;
-    const PARAMETERS: &'static [ModuleParameter] = &[DELAY, MAX_CHANGE, MAX_VALIDITY, FEE, SPREAD];
+    const PARAMETERS: &'static [ModuleParameter] = parameters::ALL;
     const ERRORS: &'static [ResultCode] = Error::ALL;
     const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&RATES];
 

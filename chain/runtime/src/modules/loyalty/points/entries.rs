@@ -2,7 +2,8 @@
 
 use super::error::Error;
 use super::state::{
-    CUSTODY, Card, Change, Customer, ENTRIES, Entry, Event, ISSUER, PROGRAMS, Program, Recorded, program,
+    CUSTODY, Card, Change, Customer, ENTRIES, Entry, Event, ISSUER, NAME, PROGRAMS, Program, Recorded,
+    program,
 };
 use crate::members::{self, Right};
 use crate::modules::prelude::*;
@@ -120,7 +121,7 @@ pub(super) fn apply(
         }
         Ok(card.debt)
     })?;
-    Event::Recorded { asset, customer, units, debt }.emit(context);
+    emit(context, NAME, &Event::Recorded { asset, customer, units, debt });
     Ok((customer, units))
 }
 
@@ -138,7 +139,7 @@ pub(super) fn record(context: &mut Context<'_, '_>, merchant: &AccountId, entrie
         let key = (*merchant, entry.reference);
         match context.get(&ENTRIES, &key) {
             Some(Recorded { content: first, transaction, height, .. }) if first == content => {
-                Event::Repeated { transaction, height }.emit(context);
+                emit(context, NAME, &Event::Repeated { transaction, height });
             }
             Some(_) => {
                 return Err(Error::EntryConflict { reference: key.1 }.into());

@@ -3,7 +3,7 @@
 use wmall_ledger::{AssetTerms, MAX_NAME};
 
 use super::error::Error;
-use super::state::{Event, ISSUER, MAX_POINTS_DECIMALS, MERCHANTS, PROGRAMS, Program, program};
+use super::state::{Event, ISSUER, MAX_POINTS_DECIMALS, MERCHANTS, NAME, PROGRAMS, Program, program};
 use crate::members::{self, Role};
 use crate::modules::prelude::*;
 
@@ -41,6 +41,6 @@ pub(super) fn create(
     context.allow_reclaim(asset)?;
     context.put(&PROGRAMS, &merchant, &Program { merchant, asset, decimals, fingerprint, held: 0, debt: 0 });
     context.put(&MERCHANTS, &Position(asset.0.into()), &merchant);
-    Event::Created { merchant, asset }.emit(context);
+    emit(context, NAME, &Event::Created { merchant, asset });
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! Links member numbers to wallets, and moves points between the two.
 
 use super::error::Error;
-use super::state::{CARDS, CUSTODY, Card, Customer, Event, LINKS, MemberId, OFFERS, PROGRAMS, program};
+use super::state::{CARDS, CUSTODY, Card, Customer, Event, LINKS, MemberId, NAME, OFFERS, PROGRAMS, program};
 use crate::members::{self, Right};
 use crate::modules::prelude::*;
 
@@ -58,7 +58,7 @@ pub(super) fn accept(context: &mut Context<'_, '_>, merchant: &AccountId) -> Out
     context.delete(&OFFERS, &key);
     context.put(&LINKS, &key, &member);
     context.put(&PROGRAMS, merchant, &program);
-    Event::Linked { asset, member, account }.emit(context);
+    emit(context, NAME, &Event::Linked { asset, member, account });
     Ok(())
 }
 

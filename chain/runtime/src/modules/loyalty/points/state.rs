@@ -213,12 +213,7 @@ pub enum Event {
 impl Event {
     /// Returns the events of this module in a receipt.
     pub fn of(receipt: &Receipt) -> impl Iterator<Item = Self> {
-        let own = receipt.events.iter().filter(|event| event.module == POINTS_MODULE);
-        own.filter_map(|event| decode(&event.data).ok())
-    }
-
-    pub(super) fn emit(&self, context: &mut Context<'_, '_>) {
-        context.emit(NAME.into(), encode(self));
+        events_in(POINTS_MODULE, receipt)
     }
 }
 

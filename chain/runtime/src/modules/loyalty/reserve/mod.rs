@@ -5,6 +5,7 @@ mod basket;
 mod error;
 mod execute;
 mod money;
+mod parameters;
 mod query;
 
 use wmall_ledger::council;
@@ -13,8 +14,9 @@ pub use self::action::Act;
 pub use self::basket::{BASKET, Listing, MAX_LISTINGS, Valued, basket};
 pub(crate) use self::error::Error;
 use self::execute::open;
-pub use self::money::{GATEWAYS, Gateway, WITHDRAWAL_FEE, Withdrawal, withdrawal_fee};
+pub use self::money::{GATEWAYS, Gateway, Withdrawal, withdrawal_fee};
 use self::money::{ISSUER, WITHDRAWALS};
+pub use self::parameters::WITHDRAWAL_FEE;
 pub use self::query::Backing;
 use self::query::Query;
 use crate::exchange::within_limit;
@@ -39,8 +41,7 @@ impl Module for Reserve {
     const NAME: &'static str = "reserve";
     const SINCE: u16 = 2;
     const HAS_DECISIONS: bool = true;
-    const PARAMETERS: &'static [ModuleParameter] =
-        &[money::MAX_DEPOSIT, money::DAILY_LIMIT, WITHDRAWAL_FEE, money::DEADLINE];
+    const PARAMETERS: &'static [ModuleParameter] = parameters::ALL;
     const ERRORS: &'static [ResultCode] = Error::ALL;
     const DUE_IS_BATCH: bool = false;
     const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&POINT, &BASKET, &GATEWAYS];

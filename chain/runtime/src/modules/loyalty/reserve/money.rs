@@ -3,9 +3,10 @@
 use wmall_ledger::HoldTerms;
 
 use super::error::Error;
+use super::parameters::{DAILY_LIMIT, DEADLINE, MAX_DEPOSIT, WITHDRAWAL_FEE};
 use crate::members::{self, Role};
 use crate::modules::prelude::*;
-use crate::point::{MAX_AMOUNT, parameter, point};
+use crate::point::point;
 use crate::wmall::pay_income;
 
 /// The gateways that have attested money, by member id.
@@ -14,28 +15,6 @@ pub const GATEWAYS: Table<Position, Gateway> = Table::new(RESERVE_MODULE, "gatew
 pub(super) const WITHDRAWALS: Table<Position, Withdrawal> = Table::new(RESERVE_MODULE, "withdrawals");
 /// The account that issues POINT.
 pub(super) const ISSUER: &str = "issuer";
-
-pub(super) const MAX_DEPOSIT: ModuleParameter = parameter(
-    "reserve.max_deposit",
-    "Largest deposit that a gateway can attest, in units of POINT",
-    10_000_000_000,
-    (1, MAX_AMOUNT),
-);
-pub(super) const DAILY_LIMIT: ModuleParameter = parameter(
-    "reserve.daily_limit",
-    "Total that a gateway can attest per UTC day, in units of POINT",
-    100_000_000_000,
-    (0, MAX_AMOUNT),
-);
-/// The rate for [`withdrawal_fee`].
-pub const WITHDRAWAL_FEE: ModuleParameter =
-    parameter("reserve.withdrawal_fee_bps", "Fee on a withdrawal, in basis points", 10, (0, 1000));
-pub(super) const DEADLINE: ModuleParameter = parameter(
-    "reserve.withdrawal_deadline_s",
-    "Time for a gateway to pay a withdrawal, in seconds",
-    3 * DAY_S,
-    (10, 30 * DAY_S),
-);
 
 /// The money that a gateway holds for POINT. Amounts are in units of POINT.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]

@@ -1,7 +1,8 @@
 //! Executes the actions of the settlement module.
 
 use super::error::Error;
-use super::periods::{self, ARBITRATION, Event, load, save, transfer};
+use super::parameters::ARBITRATION;
+use super::periods::{self, Event, NAME, load, save, transfer};
 use super::sales::Sale;
 use super::state::{DISPUTES, Deposit, LineKind, Ruling, STATEMENTS, Statement, statement_position};
 use crate::members::{self, Member, Role};
@@ -102,7 +103,7 @@ pub(super) fn dispute(
     let statement = Statement { dispute: Some(reason), pay_at_ms: after(context, &ARBITRATION), ..statement };
     periods::schedule_payment(context, merchant, &statement);
     context.put(&DISPUTES, &statement_position(merchant.id, period), &());
-    Event::Disputed { merchant: merchant.account, period }.emit(context);
+    emit(context, NAME, &Event::Disputed { merchant: merchant.account, period });
     Ok(())
 }
 

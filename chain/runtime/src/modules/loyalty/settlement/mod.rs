@@ -3,6 +3,7 @@
 mod action;
 mod error;
 mod execute;
+mod parameters;
 mod periods;
 mod query;
 mod sales;
@@ -13,7 +14,7 @@ use self::error::Error;
 pub use self::execute::obstacle;
 pub(crate) use self::execute::{Posting, check_standing, post, record_sale};
 use self::execute::{Request, deposit, dispute, rule, unpaid, withdraw};
-use self::periods::{ARBITRATION, DISPUTE, Due, Event, GRACE, MIN_DEPOSIT, PERIOD, load, save, transfer};
+use self::periods::{Due, Event, load, save, transfer};
 use self::query::Query;
 pub use self::query::overdue;
 pub(crate) use self::sales::Sale;
@@ -36,7 +37,7 @@ impl Module for Settlement {
     const NUMBER: u16 = SETTLEMENT_MODULE;
     const NAME: &'static str = periods::NAME;
     const SINCE: u16 = 2;
-    const PARAMETERS: &'static [ModuleParameter] = &[PERIOD, DISPUTE, ARBITRATION, GRACE, MIN_DEPOSIT];
+    const PARAMETERS: &'static [ModuleParameter] = parameters::ALL;
     const ERRORS: &'static [ResultCode] = Error::ALL;
     const DUE_IS_BATCH: bool = false;
     const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&DEPOSITS];

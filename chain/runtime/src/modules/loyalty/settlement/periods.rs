@@ -1,6 +1,7 @@
 //! Opens, closes and pays the periods of a deposit.
 
 use super::error::Error;
+use super::parameters::{DISPUTE, GRACE, MIN_DEPOSIT, PERIOD};
 use super::sales;
 use super::state::{
     DEPOSITS, DISPUTES, Deposit, LineKind, POT, Period, SHORTFALLS, STATEMENTS, Statement, Volume,
@@ -8,36 +9,10 @@ use super::state::{
 };
 use crate::members::{Member, Status};
 use crate::modules::prelude::*;
-use crate::point::{MAX_AMOUNT, parameter, point};
+use crate::point::point;
 use crate::wmall::pay_income;
 
 pub(super) const NAME: &str = "settlement";
-pub(super) const PERIOD: ModuleParameter = parameter(
-    "settlement.period_s",
-    "Length of a statement's period, in seconds",
-    30 * DAY_S,
-    (10, 366 * DAY_S),
-);
-pub(super) const DISPUTE: ModuleParameter = parameter(
-    "settlement.dispute_s",
-    "Time to dispute a closed statement, in seconds",
-    3 * DAY_S,
-    (1, 30 * DAY_S),
-);
-pub(super) const ARBITRATION: ModuleParameter = parameter(
-    "settlement.arbitration_s",
-    "Time to rule on a dispute, in seconds",
-    14 * DAY_S,
-    (1, 90 * DAY_S),
-);
-pub(super) const GRACE: ModuleParameter =
-    parameter("settlement.grace_s", "Time to cover a shortfall, in seconds", 7 * DAY_S, (0, 90 * DAY_S));
-pub(super) const MIN_DEPOSIT: ModuleParameter = parameter(
-    "settlement.min_deposit",
-    "Lowest requirement of a deposit, in units of POINT",
-    1_000_000,
-    (0, MAX_AMOUNT),
-);
 
 /// The highest volume that counts for a period, as a multiple of the requirement.
 const MAX_TURNOVER: u64 = 4;
@@ -75,12 +50,6 @@ pub(crate) enum Event {
         #[serde(with = "Decimal")]
         refund: u64,
     },
-}
-
-impl Event {
-    pub(super) fn emit(&self, context: &mut Context<'_, '_>) {
-        context.emit(NAME.into(), encode(self));
-    }
 }
 
 pub(super) fn load(context: &Context<'_, '_>, merchant: &Member) -> Outcome<Deposit> {
@@ -170,8 +139,11 @@ pub(super) fn close(context: &mut Context<'_, '_>, merchant: &Member) -> Outcome
     let hash = period.hash();
     let required = deposit.required;
     let cover_by_ms = deposit.cover_by_ms.filter(|_| is_short);
-    Event::Closed { merchant: merchant.account, period: period.number, hash, required, cover_by_ms }
-        .emit(context);
+    emit(
+        context,
+        NAME,
+        &Event::Closed { merchant: merchant.account, period: period.number, hash, required, cover_by_ms },
+    );
     save(context, merchant, deposit);
     let statement = Statement {
         period,
@@ -205,7 +177,7 @@ pub(super) fn pay(context: &mut Context<'_, '_>, merchant: &Member, mut statemen
     let payout = period.proceeds().min(deposit.open.closing.saturating_sub(deposit.required));
     transfer(context, &mut deposit.open, LineKind::Payout, payout, &merchant.account)?;
     save(context, merchant, deposit);
-    Event::Paid { merchant: merchant.account, period: period.number, payout, refund }.emit(context);
+    emit(context, NAME, &Event::Paid { merchant: merchant.account, period: period.number, payout, refund });
     let at = statement_position(merchant.id, period.number);
     statement.paid = Some(payout);
     context.put(&STATEMENTS, &at, &statement);

@@ -1,19 +1,14 @@
 //! Displays a council decision so that members can review it before signing.
 
-use schemars::JsonSchema;
-use serde::Serialize;
-use wmall_chain_api::{Hex, ParametersView};
+use wmall_chain_api::ParametersView;
 use wmall_chain_runtime::council::Act;
 use wmall_chain_runtime::{Description, Modules, Style, decode_act, description, has_decisions};
-use wmall_client::ChainClient;
-use wmall_ledger::json::{Decimal, DecimalPairs};
-use wmall_ledger::{AccountId, AssetId, Parameters, Runtime, Transaction, Unsigned, show_key};
+use wmall_ledger::json::DecimalPairs;
+use wmall_ledger::{Parameters, Runtime, Transaction, Unsigned, show_key};
 
 use super::parameters::parameter_rows;
 use crate::cmd::chain::amount::Labels;
-use crate::cmd::context::Context;
-use crate::exit::{Failure, Outcome};
-use crate::output::{printable, table, time};
+use crate::cmd::prelude::*;
 
 /// A council decision and its signatures.
 #[derive(Serialize, JsonSchema)]

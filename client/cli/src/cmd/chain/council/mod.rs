@@ -5,17 +5,13 @@ mod decision;
 mod parameters;
 mod upgrade;
 
-use std::path::{Path, PathBuf};
-
-use clap::Subcommand;
 use decision::show;
 use parameters::parameter_rows;
-use wmall_chain_api::{Hex, KeyFile};
 use wmall_chain_runtime::council::{Act, Ready};
 use wmall_chain_runtime::wmall::NEEDS_PROPOSAL;
 use wmall_chain_runtime::{Code, electorate_of};
-use wmall_client::{ChainClient, PlanError, SigningAs, harm_of_membership};
-use wmall_ledger::{Body, MAX_LANES, Transaction, decode, encode, show_key};
+use wmall_client::{PlanError, SigningAs, harm_of_membership};
+use wmall_ledger::{MAX_LANES, Transaction, decode, encode, show_key};
 use wmall_rbft::{Epoch, PublicKey, ValidatorSet};
 
 pub(crate) use self::decision::{Decision, examine};
@@ -24,15 +20,29 @@ pub(crate) use self::upgrade::check_upgrade;
 use super::account::{Recipient, SignArgs, load, parse_key};
 use super::amount::{AmountArgs, AssetOf, Labels};
 use super::draft::check_replaceable;
-use crate::cmd::context::Context;
-use crate::cmd::files::{read, replace};
-use crate::exit::{Failure, Outcome};
-use crate::output::line;
+use crate::cmd::prelude::*;
+
+// The option of the commands that draft a decision.
+#[derive(Debug, clap::Args)]
+pub(crate) struct DecisionFile {
+    /// File to write the draft decision to.
+    #[arg(long, value_name = "FILE")]
+    out: PathBuf,
+}
+
+impl std::ops::Deref for DecisionFile {
+    type Target = Path;
+
+    fn deref(&self) -> &Path {
+        &self.out
+    }
+}
 
 /// Subcommands of `wmall chain council`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum CouncilCommand {
     /// Draft a decision that adds or removes validators.
+    #[command(after_help = "wmall chain council seats --add validator-5.ready --out decision.bin")]
     Seats {
         /// Add the validator whose readiness statement is in this file, as written by `chain ready`.
         /// Repeatable.
@@ -44,13 +54,13 @@ pub(crate) enum CouncilCommand {
         /// Draft the change even if too few of the new validators are running.
         #[arg(long)]
         force: bool,
-        /// File to write the draft decision to.
-        #[arg(long, value_name = "FILE")]
-        out: PathBuf,
+        #[command(flatten)]
+        out: DecisionFile,
     },
     /// Show the chain's parameters, or draft a decision that changes them.
     ///
     /// Parameters that are not set keep their current values. The change takes effect in the next epoch.
+    #[command(after_help = "wmall chain council parameters --set fees.base=10 --out decision.bin")]
     Parameters {
         /// Parameter to change, such as `fees.base=10`. Repeatable. Run the command without --set to list the
         /// current parameters.
@@ -67,23 +77,24 @@ pub(crate) enum CouncilCommand {
     /// Draft a decision that activates the next protocol version.
     ///
     /// Every validator must run a release that supports it, and must be listed in the client's configuration.
+    #[command(after_help = "wmall chain council upgrade --out decision.bin")]
     Upgrade {
-        /// File to write the draft decision to.
-        #[arg(long, value_name = "FILE")]
-        out: PathBuf,
+        #[command(flatten)]
+        out: DecisionFile,
     },
     /// Draft a decision that lets an account add accounts, assets and records for free, and sponsor others.
+    #[command(after_help = "wmall chain council permit $ACCOUNT --out decision.bin")]
     Permit {
         /// Address or id of the account.
         account: Recipient,
         /// Withdraw the permit instead.
         #[arg(long)]
         revoke: bool,
-        /// File to write the draft decision to.
-        #[arg(long, value_name = "FILE")]
-        out: PathBuf,
+        #[command(flatten)]
+        out: DecisionFile,
     },
     /// Draft a decision that pays collected fees to an account.
+    #[command(after_help = "wmall chain council spend $ACCOUNT --amount 100 --out decision.bin")]
     Spend {
         /// Address or id of the receiving account.
         to: Recipient,
@@ -92,16 +103,17 @@ pub(crate) enum CouncilCommand {
         /// Symbol or id of the asset. [default: the asset in which fees are paid]
         #[arg(long)]
         asset: Option<AssetOf>,
-        /// File to write the draft decision to.
-        #[arg(long, value_name = "FILE")]
-        out: PathBuf,
+        #[command(flatten)]
+        out: DecisionFile,
     },
     /// Show a decision, and who has signed it.
+    #[command(after_help = "wmall chain council show decision.bin")]
     Show {
         /// Decision file to show.
         file: PathBuf,
     },
     /// Add a council member's signature to a decision.
+    #[command(after_help = "wmall chain council sign --key member.key decision.bin")]
     Sign {
         #[command(flatten)]
         sign: SignArgs,

@@ -1,15 +1,11 @@
 //! Lists and edits the chain's parameters, using their names in `chain.toml`.
 
-use schemars::JsonSchema;
-use serde::Serialize;
 use wmall_chain_api::{ModuleParameterView, ParametersView};
 use wmall_chain_runtime::Modules;
 use wmall_chain_runtime::council::Act;
-use wmall_client::ChainClient;
 use wmall_ledger::{ModuleParameter, NEWEST_PROTOCOL, Runtime};
 
-use crate::exit::{Failure, Outcome};
-use crate::output::table;
+use crate::cmd::prelude::*;
 
 /// Sets one parameter, by its name in `chain.toml`. Returns the name and the value.
 fn change(parameters: &mut ParametersView, text: &String) -> Outcome<(String, u64)> {

@@ -2,11 +2,10 @@
 
 use wmall_chain_runtime::council::{Act, Support};
 use wmall_chain_runtime::wmall::faulty;
-use wmall_client::ChainClient;
-use wmall_ledger::{Body, decode, show_key};
+use wmall_ledger::{decode, show_key};
 
 use super::decision::is_handed_over;
-use crate::exit::{Failure, Outcome};
+use crate::cmd::prelude::*;
 
 /// Returns the decision that activates the next version, if enough validators announce support for it now.
 pub(super) async fn collect(chain: &ChainClient) -> Outcome<Act> {

@@ -1,0 +1,15 @@
+//! The module's parameters.
+
+use crate::modules::prelude::*;
+use crate::point::MAX_AMOUNT;
+
+parameters! {
+    [since 2]
+    MAX_DEPOSIT = "reserve.max_deposit", 10_000_000_000, (1, MAX_AMOUNT),
+        "Largest deposit that a gateway can attest, in units of POINT";
+    DAILY_LIMIT = "reserve.daily_limit", 100_000_000_000, (0, MAX_AMOUNT),
+        "Total that a gateway can attest per UTC day, in units of POINT";
+    WITHDRAWAL_FEE = "reserve.withdrawal_fee_bps", 10, (0, 1000), "Fee on a withdrawal, in basis points";
+    DEADLINE = "reserve.withdrawal_deadline_s", 3 * DAY_S, (10, 30 * DAY_S),
+        "Time for a gateway to pay a withdrawal, in seconds";
+}
