@@ -123,7 +123,8 @@ record-chains: ## Record the ledger's test chains under an unreleased protocol: 
 	@# Tests that expect another protocol fail here. Their chains are recorded up to that point.
 	tests=$$(./tests/build.sh ^wmall_chain_runtime:: | cut -f2); \
 	for first in $$(($(PROTOCOL) - 1)) $(PROTOCOL); do \
-	  WMALL_RECORD=$$first WMALL_LEDGERS=30 "$$tests" --skip recorded:: --skip golden:: >/dev/null || true; \
+	  WMALL_RECORD=$$first WMALL_LEDGERS=30 PROPTEST_MAX_SHRINK_ITERS=0 PROPTEST_DISABLE_FAILURE_PERSISTENCE=1 \
+	    "$$tests" --skip recorded:: --skip golden:: >/dev/null || true; \
 	done; \
 	WMALL_PROTOCOL=$(PROTOCOL) "$$tests" --ignored select_recordings && "$$tests" recorded::
 

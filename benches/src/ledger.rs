@@ -164,7 +164,7 @@ fn record(chain: &ChainId, key: &KeyFile, nonce: u64, bytes: usize) -> Vec<u8> {
 
 /// Submits all calls in order. Transactions rejected because the mempool is full are retried after a short
 /// delay.
-async fn submit(client: &WsClient, calls: Vec<Vec<Bytes>>) -> Result<()> {
+pub(crate) async fn submit(client: &WsClient, calls: Vec<Vec<Bytes>>) -> Result<()> {
     for mut call in calls {
         while !call.is_empty() {
             let answers = client.submit(call.clone()).await?;

@@ -8,6 +8,7 @@ mod archive;
 mod backfill;
 #[cfg(feature = "peers")]
 mod batches;
+mod business;
 mod child;
 mod consensus;
 mod disk;
@@ -152,6 +153,13 @@ fn main() -> Result<()> {
     if which.is("older") {
         older::run(&runtime, folder.path(), Path::new(&binary), &mut report)?;
     }
+    if which.is("allowances") {
+        runtime.block_on(business::allowances(folder.path(), Path::new(&binary), &mut report))?;
+    }
+    if which.is("due") {
+        runtime.block_on(business::due(folder.path(), Path::new(&binary), &mut report))?;
+    }
+
     if which.is("state") {
         state::run(folder.path(), &mut report)?;
     }
@@ -169,6 +177,8 @@ fn main() -> Result<()> {
     }
     if ![
         "planner",
+        "allowances",
+        "due",
         "consensus",
         "equity",
         "state",

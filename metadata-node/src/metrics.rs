@@ -228,6 +228,7 @@ impl ClusterMetrics {
             .iter()
             .map(|p| (p.code, p.severity))
             .chain(CHAIN_NETWORK.codes.map(|code| (code, Severity::Warning)))
+            .chain(wmall_client_light::BACKLOG_CODES.map(|code| (code, Severity::Warning)))
             .filter(|_| of_chain.is_some());
         for (code, severity) in TABLE.iter().map(|p| (p.code, p.severity)).chain(of_gateways).chain(chain) {
             let is_broken = found.iter().any(|finding| finding.code == code);

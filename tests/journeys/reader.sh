@@ -83,6 +83,28 @@ stop() {
   unset 'running[$PWD]'
 }
 
+# Starts a devnet with a consortium's settings, and links its keys to the paths that the documents use.
+production() {
+  local devnet party
+  "$WMALL_BIN" "$@" --production | tee "$top/said"
+  devnet=$(sed -E 's/.*--dir (\S+).*/\1/' <<<"$*")
+  mkdir "$devnet/accounts"
+  for party in "$devnet"/parties/*; do ln -sr "$party/account.key" "$devnet/accounts/${party##*/}.key"; done
+}
+
+# On a production devnet, runs a command that names a key with that account's own token.
+as_signer() {
+  local devnet name
+  devnet=$(dirname "${WMALL_CONFIG:-.}")
+  if [[ -d $devnet/parties && $* =~ --key\ ([^ ]+) ]]; then
+    local key=${BASH_REMATCH[1]}
+    name=$(basename "$key" .key)
+    [ -d "$devnet/parties/$name" ] || "$WMALL_BIN" -q devnet party "$name" --dir "$devnet" --account "$key" >/dev/null
+    local -x WMALL_CONFIG=$devnet/parties/$name/client.toml
+  fi
+  "$WMALL_BIN" "$@"
+}
+
 # Stand-ins for the programs that the documents use. `wmall` is already built. Nodes run in the background, and
 # other commands that never exit are interrupted.
 cargo() { :; }
@@ -100,6 +122,7 @@ wmall() {
       "$WMALL_BIN" "$@" >>node.log 2>&1 &
       running[$PWD]=$!
       ;;
-    *) "$WMALL_BIN" "$@" | tee "$top/said" ;;
+    "devnet up "*--validators*) production "$@" ;;
+    *) as_signer "$@" | tee "$top/said" ;;
   esac
 }

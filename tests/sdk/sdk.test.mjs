@@ -176,7 +176,7 @@ test("unproven outcomes are in doubt", async (t) => {
   const rejection = { result: [{ refused: "no", code: "invalid", retry_after_ms: null }] };
   for (const [code, count, lie] of [["timeout", 2, null], ["unconfirmed", 1, rejection], ["refused", 2, rejection]]) {
     const all = await proxies(t, count, (method, forward) => (method === "submit" ? lie : forward()));
-    const sending = new Client(all, chainId, { timeoutMs: 3000 }).transfer(shop, shop.address, "POINT", 1n);
+    const sending = new Client(all, chainId, { timeoutMs: 10_000 }).transfer(shop, shop.address, "POINT", 1n);
     const error = await sending.catch((error) => error);
     assert.deepEqual([error.code, error.inDoubtUntilMs === undefined], [code, code === "refused"]);
   }

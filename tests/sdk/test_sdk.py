@@ -207,7 +207,11 @@ class Online(Case):
         new = Key.generate()
         self.chain.execute(self.alice, {"keys": {"keys": [new.public], "threshold": 1}})
         signer = new.for_account(self.alice.address)
-        self.chain.transfer(signer, self.bob.address, "TEA", 1, sponsor=new)
+        signer.previous = [self.alice]
+        signer.save("rotated.key")
+        signer = Key.load("rotated.key")
+        self.assertEqual(signer.member_secret().fingerprint, self.alice.member_secret().fingerprint)
+        self.chain.transfer(signer, self.bob.address, "TEA", 1)
         error = self.fails("no_effect", self.chain.transfer, signer, self.bob.address, "TEA", 100)
         self.assertEqual(error.result_name, "insufficient_balance")
         self.assertEqual(self.chain.balance(self.alice.address, "TEA"), 99)

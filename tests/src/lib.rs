@@ -18,6 +18,7 @@ pub mod history;
 pub mod hostile;
 pub mod imports;
 pub mod netns;
+mod parties;
 pub mod power;
 pub mod processes;
 pub mod prometheus;
@@ -218,6 +219,7 @@ impl Cluster {
             .stdin(Stdio::null());
         let output = command.output().expect("wmall does not start");
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        cluster.link_party_keys();
         cluster
     }
 
@@ -262,7 +264,7 @@ impl Cluster {
 
     /// Runs a command against the cluster and returns its stdout.
     pub fn run(&self, args: &[&str]) -> String {
-        let config = self.config();
+        let config = self.signer_config(args);
         let output = wmall(&self.args(&config, args));
         let [stdout, stderr] = [&output.stdout, &output.stderr].map(|out| String::from_utf8_lossy(out));
         assert!(output.status.success(), "wmall {args:?} failed: {stderr}{stdout}");
@@ -299,14 +301,14 @@ impl Cluster {
 
     /// Runs a command that must fail.
     pub fn fails(&self, args: &[&str]) -> Failed {
-        let config = self.config();
+        let config = self.signer_config(args);
         wmall_fails(&self.args(&config, args))
     }
 
     /// Runs a command in a pseudo-terminal and types `answer` at its prompt. Returns its exit code and
     /// output.
     pub fn at_a_terminal(&self, args: &[&str], answer: &str) -> (i32, String) {
-        let config = self.config();
+        let config = self.signer_config(args);
         let line: Vec<String> = self.args(&config, args).iter().map(|arg| format!("'{arg}'")).collect();
         let mut command = Command::new("script");
         let size = "stty rows 50 cols 160";
@@ -322,7 +324,7 @@ impl Cluster {
 
     /// Starts a command without waiting for it.
     pub fn spawn(&self, args: &[&str]) -> std::process::Child {
-        let config = self.config();
+        let config = self.signer_config(args);
         let mut command = Command::new(binary());
         command.args(self.args(&config, args)).stdin(Stdio::null());
         command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()

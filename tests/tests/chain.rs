@@ -14,6 +14,7 @@ mod planner;
 pub(crate) mod points;
 mod privacy;
 mod protocol;
+mod recovery;
 mod retail;
 pub(crate) mod sdk;
 pub(crate) mod till;

@@ -29,8 +29,8 @@ pub use views::{
     Subject, Submitted, TransactionState, TransactionView, ValidatorsView,
 };
 pub use wmall_chain_base::{
-    AddressSecret, ApiCode, ArchiveEntry, ArchiveRuleEntry, ArchiveView, AssetEntry, BalanceEntry, Bytes,
-    ChainFile, CouncilEntry, DiskView, FeeView, FileError, GenesisError, Hex, KeyFile, LinkView,
-    ParametersView, PredecessorEntry, ProgressView, ProtocolView, RejoinView, ReleaseView, SealError,
-    SeatView, StatusView, Token, TokenRole, deserialize_key, deserialize_keys, parse_public_key,
+    AddressSecret, ApiCode, ArchiveEntry, ArchiveRuleEntry, ArchiveView, AssetEntry, BacklogView,
+    BalanceEntry, Bytes, ChainFile, CouncilEntry, DiskView, FeeView, FileError, GenesisError, Hex, KeyFile,
+    LinkView, ParametersView, PredecessorEntry, ProgressView, ProtocolView, RejoinView, ReleaseView,
+    SealError, SeatView, StatusView, Token, TokenRole, deserialize_key, deserialize_keys, parse_public_key,
 };

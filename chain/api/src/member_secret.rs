@@ -14,7 +14,9 @@ pub struct MemberSecret([u8; 32]);
 impl MemberSecret {
     /// Derives the secret from a merchant's key.
     pub fn of(key: &KeyFile) -> Self {
-        Self(blake3::derive_key("wmall 2026 member secret v1", &key.seed()))
+        // The ids of all cards depend on the secret, so it outlasts a rotation of the key.
+        let seed = key.lineage().last().map_or(key.seed(), |first| first.seed());
+        Self(blake3::derive_key("wmall 2026 member secret v1", &seed))
     }
 
     /// Reads a file that [`Self::save`] wrote.

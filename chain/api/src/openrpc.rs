@@ -149,6 +149,18 @@ fn add_state_methods(all: &mut Document, id: &Parameter) {
         &[],
         "Returns the round trip, loss and MTU of this node's connection to each validator.",
     );
+    all.method::<wmall_chain_base::BacklogView>(
+        "backlog",
+        &[],
+        &[],
+        "Returns the ledger's late and failed work.",
+    );
+    all.method::<Option<String>>(
+        "invariants",
+        &[],
+        &[OutOfBounds],
+        "Returns the first broken invariant, or null.",
+    );
     all.method::<ParametersView>(
         "parameters",
         &[],

@@ -148,6 +148,18 @@ pub trait ChainApi {
         Ok(Vec::new())
     }
 
+    /// Returns the scheduled actions and the disputes that are late or have failed.
+    #[method(name = "backlog")]
+    async fn backlog(&self) -> RpcResult<wmall_chain_base::BacklogView> {
+        Err(unsupported(()))
+    }
+
+    /// Checks the modules' invariants on the final state. Returns the first one that is broken, or null.
+    #[method(name = "invariants")]
+    async fn invariants(&self) -> RpcResult<Option<String>> {
+        Err(unsupported(()))
+    }
+
     /// Returns the chain parameters in force, including fees.
     #[method(name = "parameters")]
     async fn parameters(&self) -> RpcResult<ParametersView>;

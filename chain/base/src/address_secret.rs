@@ -36,4 +36,9 @@ impl AddressSecret {
     pub fn public(&self) -> [u8; 32] {
         curve25519_dalek::MontgomeryPoint::mul_base_clamped(self.0).0
     }
+
+    /// Returns the secrets of a key and of those that it replaced, newest first.
+    pub fn all_of(key: &KeyFile) -> Vec<Self> {
+        key.lineage().map(|key| Self::of(&key)).collect()
+    }
 }

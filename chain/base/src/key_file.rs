@@ -4,7 +4,6 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use data_encoding::HEXLOWER_PERMISSIVE;
 use ed25519_zebra::{SigningKey, VerificationKey};
 use rustix::rand::{GetRandomFlags, getrandom};
 use serde::de::Error as _;
@@ -36,6 +35,8 @@ pub(crate) fn random_bytes() -> std::io::Result<[u8; 32]> {
 pub struct KeyFile {
     key: SigningKey,
     account: Option<AccountId>,
+    /// The seeds of the keys that this one replaced, newest first.
+    pub(crate) previous: Vec<[u8; 32]>,
 }
 
 impl KeyFile {
@@ -67,18 +68,21 @@ impl KeyFile {
             _ => None,
         };
         seed.map(|Hex(seed)| Self::of_seed(seed))
-            .ok_or_else(|| malformed(path, "not a key file; `wmall chain key new` creates one"))
+            .ok_or_else(|| malformed(path, "not a key file; `wmall chain key new` creates one"))?
+            .with_lines(path, lines)
     }
 
     /// Writes the key to a new file with mode 0600. Fails if the file exists.
     pub fn save(&self, path: &Path) -> Result<(), FileError> {
-        let text = format!("{HEAD}\n{}\n", HEXLOWER_PERMISSIVE.encode(self.key.as_ref()));
+        let previous =
+            String::from_iter(self.previous.iter().map(|seed| format!("previous {}\n", Hex(*seed))));
+        let text = format!("{HEAD}\n{}\n{}{previous}", Hex(self.seed()), self.account_line());
         write_new(path, &text, 0o600)
     }
 
     /// Returns the key with these 32 secret bytes.
     pub fn of_seed(seed: [u8; 32]) -> Self {
-        Self { key: SigningKey::from(seed), account: None }
+        Self { key: SigningKey::from(seed), account: None, previous: Vec::new() }
     }
 
     /// Returns the 32 secret bytes.
@@ -100,7 +104,7 @@ impl KeyFile {
     /// takes the result acts for that account. [`Self::save`] stores only the key.
     #[must_use]
     pub fn for_account(&self, account: AccountId) -> Self {
-        Self { key: self.key, account: Some(account) }
+        Self { key: self.key, account: Some(account), previous: self.previous.clone() }
     }
 
     /// Returns a signer that uses this key.
@@ -123,6 +127,50 @@ impl KeyFile {
         signatures.retain(|signed| signed.key != key);
         signatures.push(Signed { key, signature: self.signer().sign(&id.0) });
         signatures.sort_by_key(|signed| signed.key);
+    }
+
+    /// Generates the key that replaces this one. It signs for the same account, and keeps the replaced keys, so that it opens
+    /// what was encrypted to them.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the operating system gives no random numbers.
+    pub fn successor(&self) -> std::io::Result<Self> {
+        let previous = self.lineage().map(|key| key.seed()).collect();
+        Ok(Self { previous, ..Self::generate()?.for_account(self.account()) })
+    }
+
+    /// Returns this key, and then those that it replaced, newest first.
+    pub fn lineage(&self) -> impl Iterator<Item = Self> {
+        [self.seed()]
+            .into_iter()
+            .chain(self.previous.iter().copied())
+            .map(|seed| Self::of_seed(seed).for_account(self.account()))
+    }
+
+    pub(crate) fn account_line(&self) -> String {
+        let other = self.account.filter(|account| *account != AccountId::of(&self.public()));
+        other.map(|account| format!("account {}\n", account.address())).unwrap_or_default()
+    }
+
+    /// Reads the lines after the key. Other lines are comments, as they are for earlier releases.
+    pub(crate) fn with_lines<'a>(
+        mut self,
+        path: &Path,
+        lines: impl Iterator<Item = &'a str>,
+    ) -> Result<Self, FileError> {
+        for line in lines {
+            match Vec::from_iter(line.split_whitespace())[..] {
+                ["account", address] => {
+                    self.account = Some(address.parse().map_err(|why| malformed(path, why))?)
+                }
+                ["previous", seed] => self
+                    .previous
+                    .push(seed.parse::<Hex>().map_err(|_| malformed(path, "a previous key is damaged"))?.0),
+                _ => {}
+            }
+        }
+        Ok(self)
     }
 }
 

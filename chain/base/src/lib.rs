@@ -32,5 +32,6 @@ pub use genesis_directory::{GenesisDirectory, GenesisError};
 pub use key_file::{KeyFile, deserialize_key, deserialize_keys, parse_public_key};
 pub use parameters::{FeeView, ParametersView};
 pub use sealed_key::SealError;
+pub use status::BacklogView;
 pub use status::{LinkView, ProgressView, ProtocolView, ReleaseView, SeatView, StatusView};
 pub use token::{Token, TokenRole};

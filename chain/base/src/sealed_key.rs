@@ -30,19 +30,34 @@ pub enum SealError {
 impl KeyFile {
     /// Encrypts the key with `passphrase` and writes it to a new file. Fails if the file exists.
     pub fn seal(&self, path: &Path, passphrase: &str) -> Result<(), SealError> {
+        let blocks: Result<String, _> = self.lineage().map(|key| key.seal_block(path, passphrase)).collect();
+        Ok(write_new(path, &(blocks? + &self.account_line()), 0o600)?)
+    }
+
+    fn seal_block(&self, path: &Path, passphrase: &str) -> Result<String, SealError> {
         let failed = |why: &dyn std::fmt::Display| malformed(path, why);
         let key = [&OCTETS[..], &self.seed()].concat();
         let algorithm = AlgorithmIdentifierRef { oid: ED25519, parameters: None };
         let sealed = PrivateKeyInfo::new(algorithm, &key).encrypt(OsRng, passphrase);
         let text = sealed.map_err(|e| failed(&e))?.to_pem(EncryptedPrivateKeyInfo::PEM_LABEL, LineEnding::LF);
-        Ok(write_new(path, &text.map_err(|e| failed(&e))?, 0o600)?)
+        Ok(text.map_err(|e| failed(&e))?.to_string())
     }
 
     /// Reads an encrypted PKCS#8 key written by [`KeyFile::seal`] or by another tool.
     pub fn unseal(path: &Path, passphrase: &str) -> Result<Self, SealError> {
+        const END: &str = "-----END ENCRYPTED PRIVATE KEY-----";
         let text = read_key(path)?;
+        let mut blocks = text.split_inclusive(END).map(str::trim);
+        let mut key = Self::unseal_block(path, blocks.next().unwrap_or_default(), passphrase)?;
+        for block in blocks.filter(|block| block.ends_with(END)) {
+            key.previous.push(Self::unseal_block(path, block, passphrase)?.seed());
+        }
+        Ok(key.with_lines(path, text.lines())?)
+    }
+
+    fn unseal_block(path: &Path, text: &str, passphrase: &str) -> Result<Self, SealError> {
         let other = || malformed(path, "not a passphrase-encrypted Ed25519 key");
-        let (label, sealed) = SecretDocument::from_pem(&text).map_err(|_| other())?;
+        let (label, sealed) = SecretDocument::from_pem(text).map_err(|_| other())?;
         EncryptedPrivateKeyInfo::validate_pem_label(label).map_err(|_| other())?;
         let sealed = EncryptedPrivateKeyInfo::try_from(sealed.as_bytes()).map_err(|_| other())?;
         let opened = sealed.decrypt(passphrase);

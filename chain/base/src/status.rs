@@ -219,3 +219,15 @@ pub struct SeatView {
     /// since the responding validator started.
     pub skipped: u64,
 }
+
+/// The ledger's work that is late or has failed.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct BacklogView {
+    /// How long the oldest scheduled action had been due at the latest block, in milliseconds.
+    pub lag_ms: u64,
+    /// The scheduled actions that failed within the last day, each with its block and its cause.
+    pub failed: Vec<String>,
+    /// Number of disputes that have used more than half of their time for a ruling.
+    pub late_disputes: u64,
+}

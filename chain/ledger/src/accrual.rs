@@ -114,3 +114,15 @@ pub(crate) fn before_move(
         stream.earning.saturating_sub(from.map_or(0, |_| units)).saturating_add(to.map_or(0, |_| units));
     state.put(&STREAM, &(), &stream);
 }
+
+/// Makes a module's account idle if `asset` earns income. What the account has accrued returns to the stream.
+pub(crate) fn exclude(state: &mut Overlay<'_>, now: Time, account: &AccountId, asset: AssetId) {
+    let stream = state.get(&STREAM, &()).filter(|stream| stream.asset == asset && !stream.is_idle(account));
+    let Some(mut stream) = stream else { return };
+    stream.advance(now);
+    stream.pending = stream.pending.saturating_add(stream.share(state, account).take());
+    stream.earning = stream.earning.saturating_sub(money::holding(state, account, asset).balance);
+    stream.idle.push(account.prefix());
+    state.remove(SHARES.key(&account.prefix()));
+    state.put(&STREAM, &(), &stream);
+}

@@ -145,6 +145,9 @@ pub enum Skipped {
     /// The block had used up its work. The transaction can execute in a later block.
     #[error("the block had no work left")]
     BlockFull,
+    /// The sender or the fee payer is frozen.
+    #[error("{}", Fault::Suspended)]
+    Suspended,
 }
 
 /// The outcome of a transaction in a block.

@@ -4,12 +4,15 @@
 //! Protocol 1 keeps the queue as a binary heap with the next action at entry 0, and gives its actions no
 //! receipts. Later protocols add actions to an ordered table, from which they can be cancelled, and still drain
 //! the heap. Account histories attribute an action's changes to the transaction that scheduled it.
+//!
+//! From protocol 4 on, the actions that the chain itself needs have their own table, and run before those of users.
 
 use std::cmp::Ordering;
 
 use bincode::{Decode, Encode};
 use wmall_rbft::{ChainId, Time};
 
+use crate::codec::encode;
 use crate::ids::{AccountId, TransactionId};
 use crate::state::Overlay;
 use crate::table::{Position, Table};
@@ -23,7 +26,55 @@ const LATEST_MS: u64 = 1 << 48;
 
 /// Scheduled actions by time and serial number.
 const SCHEDULE: Table<Position, Due> = Table::new(0, "schedule");
+const SYSTEM: Table<Position, Due> = Table::new(0, "system-schedule");
 const LAST_SCHEDULED: Table<(), u64> = Table::new(0, "last-scheduled");
+/// The latest scheduled actions that failed, oldest first. Needs protocol 4.
+pub const FAILED_ACTIONS: Table<(), Vec<FailedAction>> = Table::new(0, "failed-actions");
+const MAX_FAILED: usize = 32;
+
+/// A scheduled action that failed.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[non_exhaustive]
+pub struct FailedAction {
+    /// The action, encoded by its module.
+    pub body: Body,
+    /// The result code.
+    pub code: u16,
+    /// The block that has the receipt.
+    pub height: u64,
+    /// The time of that block.
+    pub time: Time,
+}
+
+impl FailedAction {
+    pub(crate) fn record(self, state: &mut Overlay<'_>) {
+        let mut all = state.get(&FAILED_ACTIONS, &()).unwrap_or_default();
+        all.push(self);
+        all.drain(..all.len().saturating_sub(MAX_FAILED));
+        state.put(&FAILED_ACTIONS, &(), &all);
+    }
+}
+
+/// Whose scheduled action it is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Priority {
+    /// Users can schedule any number of them, such as deadlines and transfers.
+    User,
+    /// Their number is bounded, as with auctions, statements and tallies. Each block reserves capacity for them.
+    System,
+}
+
+impl Priority {
+    fn table(self) -> Table<Position, Due> {
+        if self == Self::System { SYSTEM } else { SCHEDULE }
+    }
+}
+
+/// Takes the due actions of one priority in order, without scanning those that it has already removed.
+pub(crate) struct Cursor {
+    priority: Priority,
+    from: u128,
+}
 
 /// A scheduled action.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -50,6 +101,10 @@ struct Queue {
 }
 
 impl Due {
+    pub(crate) fn new(at: Time, chain: ChainId, sender: AccountId, by: TransactionId, body: Body) -> Self {
+        Self { at, number: 0, chain: chain.0.0, sender, by, body }
+    }
+
     pub(crate) fn chain(&self) -> ChainId {
         ChainId(wmall_rbft::Digest(self.chain))
     }
@@ -76,41 +131,81 @@ fn position(at: u64, number: u64) -> Position {
     Position(u128::from(at.min(LATEST_MS)) << 64 | u128::from(number))
 }
 
-/// Returns the next action, with its position if it is in the table.
-fn first(state: &Overlay<'_>) -> Option<(Option<Position>, Due)> {
-    let of_heap = state.read::<Due>(&keys::due(0)).map(|due| (None, due));
-    if protocol::version(state) < 2 {
-        return of_heap;
+/// Returns the position of a named action. Its top bit keeps the name apart from serial numbers.
+pub(crate) fn named(module: u16, at: Time, name: &impl Encode) -> Position {
+    let hash = keys::hash_entry(&encode(&(module, name)));
+    position(at.0, hash.first_chunk().copied().map_or(0, u64::from_le_bytes) | 1 << 63)
+}
+
+impl Cursor {
+    pub(crate) fn new(priority: Priority) -> Self {
+        Self { priority, from: 0 }
     }
-    let of_table = state.scan(&SCHEDULE, 0..=position(u64::MAX, u64::MAX).0, 1).pop();
-    of_heap.into_iter().chain(of_table.map(|(at, due)| (Some(at), due))).min_by_key(|(_, due)| due.at)
+
+    /// Returns the next action, with its position if it is in the table.
+    fn peek(&self, state: &Overlay<'_>) -> Option<(Option<Position>, Due)> {
+        let is_user = self.priority == Priority::User;
+        let of_heap = is_user.then(|| state.read::<Due>(&keys::due(0))).flatten().map(|due| (None, due));
+        if protocol::version(state) < if is_user { 2 } else { 4 } {
+            return of_heap;
+        }
+        let of_table =
+            state.scan(&self.priority.table(), self.from..=position(u64::MAX, u64::MAX).0, 1).pop();
+        of_heap.into_iter().chain(of_table.map(|(at, due)| (Some(at), due))).min_by_key(|(_, due)| due.at)
+    }
+
+    /// Removes and returns the next action if it is due at `now`.
+    pub(crate) fn pop(&mut self, state: &mut Overlay<'_>, now: Time) -> Option<Due> {
+        let (in_table, first) = self.peek(state).filter(|(_, first)| first.at <= now)?;
+        if let Some(at) = in_table {
+            state.remove(self.priority.table().key(&at));
+            self.from = at.0.saturating_add(1);
+        } else {
+            remove_root(state);
+        }
+        Some(first)
+    }
+
+    /// Moves back if the action that has just run scheduled an earlier one. Call this before its changes are kept.
+    pub(crate) fn rewind(&mut self, state: &Overlay<'_>) {
+        self.from = state.first_written(&self.priority.table()).map_or(self.from, |at| at.0.min(self.from));
+    }
 }
 
 /// Returns the time of the next scheduled action, if there is one.
 pub(crate) fn next(state: &Overlay<'_>) -> Option<Time> {
-    first(state).map(|(_, due)| due.at)
+    [Priority::System, Priority::User]
+        .into_iter()
+        .filter_map(|priority| Some(Cursor::new(priority).peek(state)?.1.at))
+        .min()
 }
 
-/// Adds an action to the table.
+/// Adds an action to a table: at `place`, or else after the others of its time.
 pub(crate) fn insert(
     state: &mut Overlay<'_>,
-    at: Time,
-    (chain, sender, by): (&ChainId, AccountId, TransactionId),
-    body: Body,
+    priority: Priority,
+    place: Option<Position>,
+    mut due: Due,
 ) -> Position {
-    let number = state.get(&LAST_SCHEDULED, &()).unwrap_or(0).saturating_add(1);
-    state.put(&LAST_SCHEDULED, &(), &number);
-    state.put(&SCHEDULE, &position(at.0, number), &Due { at, number, chain: chain.0.0, sender, by, body });
-    position(at.0, number)
+    let place = place.unwrap_or_else(|| {
+        due.number = state.get(&LAST_SCHEDULED, &()).unwrap_or(0).saturating_add(1);
+        state.put(&LAST_SCHEDULED, &(), &due.number);
+        position(due.at.0, due.number)
+    });
+    state.put(&priority.table(), &place, &due);
+    place
 }
 
-/// Removes an action of `module` from the table. Returns false if there is none at that position.
-pub(crate) fn cancel(state: &mut Overlay<'_>, module: u16, at: Position) -> bool {
-    let is_own = state.get(&SCHEDULE, &at).is_some_and(|due| due.body.module == module);
-    if is_own {
-        state.remove(SCHEDULE.key(&at));
-    }
-    is_own
+/// Removes an action of `module` from a table, and returns its payload.
+pub(crate) fn cancel(
+    state: &mut Overlay<'_>,
+    priority: Priority,
+    module: u16,
+    at: Position,
+) -> Option<Vec<u8>> {
+    let due = state.get(&priority.table(), &at).filter(|due| due.body.module == module)?;
+    state.remove(priority.table().key(&at));
+    Some(due.body.payload)
 }
 
 /// Adds an action to the heap.
@@ -135,13 +230,7 @@ pub(crate) fn push(
     Queue { length: length.saturating_add(1), next: next.saturating_add(1) }.keep(state);
 }
 
-/// Removes and returns the next action if it is due at `now`.
-pub(crate) fn pop(state: &mut Overlay<'_>, now: Time) -> Option<Due> {
-    let (in_table, first) = first(state).filter(|(_, first)| first.at <= now)?;
-    if let Some(at) = in_table {
-        state.remove(SCHEDULE.key(&at));
-        return Some(first);
-    }
+fn remove_root(state: &mut Overlay<'_>) {
     let Queue { length, next } = Queue::of(state);
     let end = length.saturating_sub(1);
     let last: Option<Due> = state.read(&keys::due(end));
@@ -150,7 +239,6 @@ pub(crate) fn pop(state: &mut Overlay<'_>, now: Time) -> Option<Due> {
         sift_down(state, last, end);
     }
     Queue { length: end, next }.keep(state);
-    Some(first)
 }
 
 /// Sifts `due` down from the vacant root of a heap of `length` entries.
@@ -196,16 +284,16 @@ mod tests {
             let half = times.len() / 2;
             (0..half).for_each(|n| add(&mut state, &mut expected, n));
             for _ in 0..taken {
-                let due = pop(&mut state, Time(10)).map(|due| due.body.payload[0]);
+                let due = Cursor::new(Priority::User).pop(&mut state, Time(10)).map(|due| due.body.payload[0]);
                 let first = expected.first_entry().filter(|e| e.key().0 <= 10).map(|e| e.remove());
                 prop_assert_eq!(due, first);
             }
             (half..times.len()).for_each(|n| add(&mut state, &mut expected, n));
             prop_assert_eq!(next(&state), expected.keys().next().map(|(at, _)| Time(*at)));
             while let Some((_, n)) = expected.pop_first() {
-                prop_assert_eq!(pop(&mut state, Time(20)).map(|due| due.body.payload[0]), Some(n));
+                prop_assert_eq!(Cursor::new(Priority::User).pop(&mut state, Time(20)).map(|due| due.body.payload[0]), Some(n));
             }
-            prop_assert!(pop(&mut state, Time(20)).is_none());
+            prop_assert!(Cursor::new(Priority::User).pop(&mut state, Time(20)).is_none());
             state.keep();
             prop_assert!(state.finish().unwrap().is_empty(), "a queue that is empty leaves nothing");
         }

@@ -7,13 +7,16 @@
 //! Protocol 1 credits the sum of the fees at the end of the block. Later protocols credit each fee at once, so
 //! that its event is in the transaction's receipt.
 
+mod scheduled;
+
 use wmall_rbft::{ChainId, Digest, Epoch, Sequence, SetChange, Time};
 
 use crate::account::{Account, Holding};
+use crate::bill::{Bill, FEE_TOO_LOW, Price};
 use crate::block::{Block, Event, Header, Outcome, Receipt, ReceiptRoots, Skipped};
-use crate::codec::{decode, length};
-use crate::context::{Authority, BLOCK_WORK, Call, Context, GOV_MODULE, signed_for};
-use crate::due::{self, DUE_AT_ONCE};
+use crate::codec::length;
+use crate::context::{Authority, BLOCK_WORK, Call, Context, GOV_MODULE, Ran, signed_for};
+use crate::due::{self};
 use crate::events::LedgerEvent;
 use crate::fault::Fault;
 use crate::fees::FeeRule;
@@ -24,17 +27,13 @@ use crate::keys::{self, Key};
 use crate::money::{self, MoneyError, fee_pot};
 use crate::parameters::Parameters;
 use crate::proofs::{Proofs, VerifyProofs, weight_of};
-use crate::protocol::{self, PERMITS, Rules};
+use crate::protocol::{self, Rules};
 use crate::runtime::Runtime;
 use crate::seats::Seats;
 use crate::state::{Overlay, State, StateError, Writes, hash_writes};
 use crate::table::Table;
 use crate::transaction::{Body, MAX_VALID_MS, Transaction, Unsigned};
 use crate::{accrual, supply};
-
-/// Result code: the fee, including the state keys that the body adds, exceeds `max_fee` or the balance that
-/// the body leaves the payer.
-pub const FEE_TOO_LOW: u16 = 1;
 
 /// Number of free system transactions per day for each validator and for the council.
 pub const FREE_ACTS: u32 = 64;
@@ -159,61 +158,28 @@ struct Execution<'a> {
 }
 
 impl Execution<'_> {
-    /// Runs a module in a new context, and returns its events or its result code.
+    /// Runs a module in a new context.
     fn call(
         &mut self,
         state: &mut Overlay<'_>,
         (module, authority): (u16, Authority<'_>),
         (chain, sender, id): (ChainId, AccountId, TransactionId),
+        max_work: u64,
         run: impl FnOnce(&mut Context<'_, '_>) -> Result<(), u16>,
-    ) -> Result<Vec<Event>, u16> {
+    ) -> Ran {
         let (protocol, parameters) = (self.rules.protocol, self.runtime.parameters());
         let (block, origin) = ((chain, self.block.sequence, self.block.time), (sender, id));
         let runtime = self.runtime;
         let serve = |caller: u16, request: &Body, context: &mut Context<'_, '_>| {
             runtime.serve(caller, request, context)
         };
-        let ran = Call { module, protocol, authority, parameters, serve: Some(&serve), block, origin }
-            .run(state, run);
+        let mut ran =
+            Call { module, protocol, authority, parameters, serve: Some(&serve), block, origin, max_work }
+                .run(state, run);
         self.work = self.work.saturating_add(ran.work);
-        self.reason = ran.reason;
-        self.details = ran.details;
-        ran.result
-    }
-
-    /// Runs the scheduled actions that are due, up to [`DUE_AT_ONCE`] and half of the block's work. Returns their
-    /// receipts.
-    fn run_due(&mut self, state: &mut Overlay<'_>) -> Vec<Receipt> {
-        let (mut receipts, runtime) = (Vec::new(), self.runtime);
-        for index in 0..DUE_AT_ONCE as u32 {
-            let Some(due) = (self.work < BLOCK_WORK / 2).then(|| due::pop(state, self.block.time)).flatten()
-            else {
-                break;
-            };
-            state.keep();
-            let (module, by) = (due.body.module, due.by);
-            let result =
-                self.call(state, (module, Authority::Schedule), (due.chain(), due.sender, by), |context| {
-                    match decode(&due.body.payload) {
-                        Ok(hold) if module == 0 => {
-                            context.expire(hold).map_err(|_| Fault::UnknownHold as u16)
-                        }
-                        _ => runtime.run_due(&due.body, context),
-                    }
-                });
-            if result.is_ok() {
-                state.keep()
-            } else {
-                state.discard()
-            }
-            let (code, height) = (result.as_ref().err().copied().unwrap_or(0), self.block.sequence.0);
-            let mut events =
-                vec![LedgerEvent::Scheduled { by, module, at_ms: due.at.0, height, index }.event()];
-            events.extend(result.unwrap_or_default());
-            let id = Receipt::id_of_scheduled(&events).filter(|_| self.rules.protocol >= 2);
-            receipts.extend(id.map(|id| Receipt { id, code, fee: 0, events }));
-        }
-        receipts
+        self.reason = ran.reason.take();
+        self.details = ran.details.take();
+        ran
     }
 
     /// Charges a fee, and returns its event if there is one.
@@ -258,6 +224,9 @@ impl Execution<'_> {
         if payer != unsigned.sender {
             signed_for(state, transaction, &payer).ok_or(Skipped::NotAllowed)?;
         }
+        if is_suspended(runtime, state, &self.rules, unsigned) {
+            return Err(Skipped::Suspended);
+        }
         match sender.nonce(unsigned.lane) {
             Some(next) if unsigned.nonce < next => return Err(Skipped::Used),
             Some(next) if unsigned.nonce > next => return Err(Skipped::Gap { next }),
@@ -273,8 +242,7 @@ impl Execution<'_> {
         }
         let (rules, rule) =
             (self.rules, if free_act.is_some() { FeeRule::FREE } else { self.rules.fees.with_proof(weight) });
-        let is_barred =
-            |state: &Overlay<'_>, fee: u64| free_act.is_none() && lacks_permit(state, &rules, &payer, fee);
+
         // The nonce and the free-transaction count are consumed whether or not the body succeeds.
         let use_up = |state: &mut Overlay<'_>| {
             state.write(keys::account(&unsigned.sender), &sender);
@@ -292,23 +260,25 @@ impl Execution<'_> {
         if !can_pay {
             return Err(Skipped::CannotPay { fee: least });
         }
-        if is_barred(state, least) && (is_new || runtime.needs_permit(&unsigned.body)) {
+        let price = free_act.is_none().then_some(Price { rule, least });
+        let bill = Bill::new(runtime, state, rules, unsigned, now, price);
+        if bill.is_barred(is_new) {
             return Err(Skipped::NotPermitted);
         }
+
         use_up(state);
-        let (module, origin) = (unsigned.body.module, (ChainId(Digest(unsigned.chain)), unsigned.sender, id));
+        let origin = (ChainId(Digest(unsigned.chain)), unsigned.sender, id);
         let is_proven = weight == 0 || self.proofs.admit(runtime, (unsigned, &id), weight);
-        let done = self.call(state, (module, Authority::Transaction(transaction)), origin, |context| {
+        let authority = Authority::Transaction(transaction);
+        let ran = self.call(state, (unsigned.body.module, authority), origin, bill.max_work(), |context| {
             if is_proven { runtime.run(transaction, context) } else { Err(Fault::BadProof as u16) }
         });
-        let new_leaves = state.new_leaves();
-        let fee = rule.fee(bytes, new_leaves);
-        let code = match done {
-            Ok(_) if new_leaves > 0 && is_barred(state, fee) && !runtime.is_follow_up(&unsigned.body) => {
-                Fault::NotPermitted as u16
-            }
-            Ok(_) if fee > unsigned.max_fee => FEE_TOO_LOW,
-            Ok(mut events) => match self.pay(state, (payer, &id), fee) {
+        let work = ran.work;
+        if ran.result == Err(Fault::OutOfWork as u16) {
+            self.reason = None;
+        }
+        let code = match bill.settle(state, ran, bytes) {
+            Ok((fee, mut events)) => match self.pay(state, (payer, &id), fee) {
                 Ok(paid) => {
                     events.extend(paid);
                     state.keep();
@@ -318,18 +288,23 @@ impl Execution<'_> {
             },
             Err(code) => code,
         };
-        // The body failed. Roll it back and charge the minimum fee, which was already found to be payable.
+
+        // The body failed. Roll it back, and charge the minimum fee and the work, which are known to be payable.
         state.discard();
         use_up(state);
-        let events = self.pay(state, (payer, &id), least).into_iter().flatten().collect();
+        let fee = bill.settle_failure(state, work);
+        let events = self.pay(state, (payer, &id), fee).into_iter().flatten().collect();
         state.keep();
-        Ok(Receipt { id, code, fee: least, events })
+        Ok(Receipt { id, code, fee, events })
     }
 }
 
-/// Whether the chain is restricted, and a transaction with this payer and fee may not grow it.
-fn lacks_permit(state: &Overlay<'_>, rules: &Rules, payer: &AccountId, fee: u64) -> bool {
-    rules.is_restricted && fee == 0 && *payer != council() && state.get(&PERMITS, payer).is_none()
+/// Whether the sender or the fee payer is suspended.
+fn is_suspended(runtime: &dyn Runtime, state: &Overlay<'_>, rules: &Rules, unsigned: &Unsigned) -> bool {
+    rules.protocol >= 4
+        && [unsigned.sender].iter().chain(&unsigned.fee_payer).any(|id| protocol::is_suspended(state, id))
+// A seat keeps its duties and its vote. Its account still cannot pay.
+&& !(runtime.is_duty(unsigned) && Seats::of(state).key_of(&unsigned.sender).is_some())
 }
 
 /// Returns why the next block would skip a transaction because of its signers, fee or permit, or `None` if it
@@ -356,10 +331,13 @@ pub fn would_skip(
     let has = || state.read::<Holding>(&keys::holding(&payer, rule.asset)).map_or(0, |held| held.balance);
     let found = if !signed {
         Some(Skipped::NotAllowed)
+    } else if is_suspended(runtime, &state, &rules, unsigned) {
+        Some(Skipped::Suspended)
     } else if fee > 0 && !is_free() && (fee > unsigned.max_fee || fee > has()) {
         Some(Skipped::CannotPay { fee })
-    } else if lacks_permit(&state, &rules, &payer, fee)
-        && (is_new || runtime.needs_permit(&unsigned.body))
+    } else if (is_new || runtime.needs_permit(&unsigned.body))
+        && Bill::new(runtime, &state, rules, unsigned, now, Some(Price { rule, least: fee }))
+            .is_barred(is_new)
         && !is_free()
     {
         Some(Skipped::NotPermitted)

@@ -38,6 +38,12 @@ pub enum Fault {
     /// The transaction's zero-knowledge proof does not verify.
     #[error("the proof is invalid, or was made for another transaction")]
     BadProof = 11,
+    /// The transaction needs more than its payer's allowance on a restricted chain.
+    #[error("the account's allowance on this chain is too low for this transaction")]
+    NoAllowance = 12,
+    /// The paying account belongs to a suspended member.
+    #[error("the account is frozen, because the council has suspended its member")]
+    Suspended = 13,
 }
 
 impl Fault {
@@ -49,13 +55,19 @@ impl Fault {
             Self::ReservedAccount => ("reserved_account", "check the recipient's address"),
             Self::Frozen => ("frozen", "ask the asset's issuer to lift the freeze"),
             Self::AboveCap => ("above_cap", "issue less; `wmall asset show` shows the supply and the cap"),
-            Self::NotPermitted => {
-                ("not_permitted", "add a sponsor that has a permit, or ask the council for one")
-            }
+            Self::NotPermitted => (
+                "not_permitted",
+                "ask a merchant for `wmall chain allowance grant`, or the council for a permit",
+            ),
             Self::UnknownHold => ("unknown_hold", "check the hold's number"),
             Self::BadSymbol => ("bad_symbol", "choose another symbol"),
             Self::SymbolTaken => ("symbol_taken", "choose another symbol"),
             Self::BadProof => ("bad_proof", "create the transaction again, and do not change it afterwards"),
+            Self::NoAllowance => (
+                "no_allowance",
+                "ask a merchant for `wmall chain allowance grant`; redeeming and cashing out still work",
+            ),
+            Self::Suspended => ("suspended", "ask the council to resume the member, or to replace its key"),
         }
     }
 
@@ -71,5 +83,7 @@ impl Fault {
         Self::BadSymbol,
         Self::SymbolTaken,
         Self::BadProof,
+        Self::NoAllowance,
+        Self::Suspended,
     ];
 }

@@ -16,7 +16,9 @@ use crate::ids::{AccountId, AssetId};
 use crate::keys::{self, Key};
 use crate::money;
 use crate::parameters::{BadParameters, Parameters};
-use crate::protocol::{self, NEWEST_PROTOCOL, NEXT_PROTOCOL, NEXT_VALUES, PROTOCOL};
+use crate::protocol::{
+    self, NEWEST_PROTOCOL, NEXT_PROTOCOL, NEXT_VALUES, PREDECESSORS, PROTOCOL, UPGRADED_FROM,
+};
 use crate::seats::{REMEMBERED, Seats, is_address};
 use crate::state::{Overlay, State, StateError, Writes};
 
@@ -244,6 +246,14 @@ impl Genesis {
         }
         if protocol > 1 {
             state.put(&PROTOCOL, &(), &protocol);
+        }
+        if let Some(predecessor) = self.predecessor.as_ref().filter(|_| protocol >= 4) {
+            let mut all = state.get(&PREDECESSORS, &()).unwrap_or_default();
+            all.push(predecessor.chain);
+            state.put(&PREDECESSORS, &(), &all);
+            if inherited < protocol {
+                state.put(&UPGRADED_FROM, &(), &inherited);
+            }
         }
         state.remove(NEXT_PROTOCOL.key(&()));
         state.remove(NEXT_VALUES.key(&()));

@@ -85,6 +85,12 @@ mod functions {
         pub fn serialize<S: Serializer>(all: &[[u8; 32]], to: S) -> Result<S::Ok, S::Error> {
             to.collect_seq(all.iter().map(|bytes| HEXLOWER.encode(bytes)))
         }
+
+        pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<[u8; 32]>, D::Error> {
+            #[derive(Deserialize)]
+            struct Item(#[serde(with = "Hexadecimal")] [u8; 32]);
+            Ok(Vec::<Item>::deserialize(from)?.into_iter().map(|item| item.0).collect())
+        }
     }
 
     impl Base64 {

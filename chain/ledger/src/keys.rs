@@ -86,7 +86,7 @@ pub(crate) fn in_table(module: u16, table: &str, suffix: &[u8; 16]) -> Key {
 }
 
 /// Whether the keys of this account would lie in the range of a table.
-pub(crate) fn is_reserved(id: &AccountId) -> bool {
+pub fn is_reserved(id: &AccountId) -> bool {
     static UNMARKED: LazyLock<[[u8; 16]; UNMARKED_TABLES.len()]> = LazyLock::new(|| {
         UNMARKED_TABLES.map(|(module, table)| AccountId(hash_table(module, table)).prefix())
     });
@@ -146,6 +146,17 @@ pub(crate) fn due(place: u64) -> Key {
 /// Returns the key of the number of assets.
 pub(crate) fn asset_count() -> Key {
     entry(0, "asset-count", &[])
+}
+
+/// Returns the next higher key.
+pub(crate) fn following(mut key: Key) -> Option<Key> {
+    for byte in key.iter_mut().rev() {
+        *byte = byte.wrapping_add(1);
+        if *byte != 0 {
+            return Some(key);
+        }
+    }
+    None
 }
 
 #[cfg(test)]

@@ -119,6 +119,7 @@ impl<'a> Launch<'a> {
             authority: Authority::Genesis,
             parameters: self.parameters,
             serve: None,
+            max_work: crate::context::TRANSACTION_WORK,
             block: (self.chain, Sequence(0), self.genesis.time),
             origin: (council(), TransactionId([0; 32])),
         };

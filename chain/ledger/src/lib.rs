@@ -25,8 +25,10 @@
 mod account;
 mod accrual;
 mod address;
+mod allowance;
 mod archive_rule;
 mod asset;
+mod bill;
 mod block;
 mod checkpoint;
 mod citation;
@@ -66,18 +68,19 @@ mod trie;
 pub use account::{Account, BadKeys, Holding, MAX_KEYS, MAX_LANES};
 pub use accrual::{SHARES, STREAM, Share, Stream};
 pub use address::{BadAddress, parse_key, show_key};
+pub use allowance::{ALLOWANCE, DAILY_EXEMPTIONS, Exemption, WORK_UNIT};
 pub use archive_rule::ArchiveRule;
 pub use asset::{ASSET_TERMS, Asset, AssetTerms, FROZEN, MAX_NAME, SYMBOLS, is_symbol};
+pub use bill::FEE_TOO_LOW;
 pub use block::{Block, Event, Header, Outcome, Receipt, ReceiptRoots, Skipped};
 pub use checkpoint::Checkpoint;
 pub use citation::{Citation, Citing};
 pub use codec::{Malformed, decode, encode};
 pub use context::{BLOCK_WORK, Context, TRANSACTION_WORK};
-pub use due::DUE_AT_ONCE;
+pub use due::{DUE_AT_ONCE, FAILED_ACTIONS, FailedAction, Priority};
 pub use events::{HoldState, LedgerEvent};
 pub use execute::{
-    Executed, FEE_TOO_LOW, FREE_ACTS, FREE_GOV_ACTS, Simulated, estimate, execute, execute_with, simulate,
-    would_skip,
+    Executed, FREE_ACTS, FREE_GOV_ACTS, Simulated, estimate, execute, execute_with, simulate, would_skip,
 };
 pub use fault::Fault;
 pub use fees::FeeRule;
@@ -85,7 +88,7 @@ pub use genesis::{BadGenesis, Council, FirstAsset, FirstValidator, Genesis, Pred
 pub use history::{Frontier, leaf, prove_consistency, prove_inclusion, verify_consistency, verify_inclusion};
 pub use hold::{HOLDS, Hold, HoldTerms, held};
 pub use ids::{AccountId, AssetId, TransactionId};
-pub use keys::{Key, account as account_key, asset as asset_key, holding as holding_key};
+pub use keys::{Key, account as account_key, asset as asset_key, holding as holding_key, is_reserved};
 pub use launch::{FirstUpgrade, Launch};
 pub use light::{CertifiedCheckpoint, FinalReceipt, LightClient, NotProven};
 pub use money::{MoneyError, fee_pot, pot};
@@ -94,7 +97,9 @@ pub use pages::{PageId, PagedState, Pages, Updated, is_inner, page_leaves, updat
 pub use parameters::{BadParameters, MAX_BLOCK_BYTES, Parameters};
 pub use parts::{join_parts, join_ranges, part_bits, part_of, part_root, range_root};
 pub use proofs::{BLOCK_PROOF_WEIGHT, VerifyProofs};
-pub use protocol::{ModuleParameter, NEWEST_PROTOCOL, PERMITS, RESTRICTED, has_extra_checkpoint};
+pub use protocol::{
+    ModuleParameter, NEWEST_PROTOCOL, PERMITS, PREDECESSORS, RESTRICTED, SUSPENDED, has_extra_checkpoint,
+};
 pub use range::KeyRange;
 pub use reader::{InEpoch, Reader};
 pub use runtime::Runtime;

@@ -1,9 +1,11 @@
 //! The protocol version and the modules' parameters. Both change only at the start of an epoch.
 
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
 use crate::fees::FeeRule;
 use crate::ids::AccountId;
+use crate::keys::Key;
 use crate::parameters::Parameters;
 use crate::state::{Overlay, StateError};
 use crate::table::Table;
@@ -26,6 +28,18 @@ pub(crate) const VALUES: Table<(), Values> = Table::new(0, "module-parameters");
 pub(crate) const NEXT_VALUES: Table<(), Values> = Table::new(0, "next-module-parameters");
 /// The accounts that may grow the state of a restricted chain for free, and sponsor others.
 pub const PERMITS: Table<AccountId, ()> = Table::new(0, "permits");
+
+/// The protocol of the state before an upgrade, until the modules' migrations are scheduled.
+pub(crate) const UPGRADED_FROM: Table<(), u16> = Table::new(0, "upgraded-from");
+/// The ids of the chains that this one succeeds, oldest first. Only successors of protocol 4 or later add to it.
+pub const PREDECESSORS: Table<(), Vec<[u8; 32]>> = Table::new(0, "predecessors");
+/// The accounts that can neither send nor pay. One entry has them all, so that a block reads it once.
+pub const SUSPENDED: Table<(), Vec<AccountId>> = Table::new(0, "suspended");
+
+pub(crate) fn is_suspended(state: &Overlay<'_>, account: &AccountId) -> bool {
+    static KEY: LazyLock<Key> = LazyLock::new(|| SUSPENDED.key(&()));
+    state.read::<Vec<AccountId>>(&KEY).is_some_and(|all| all.contains(account))
+}
 
 pub(crate) type Values = BTreeMap<String, u64>;
 
@@ -91,6 +105,9 @@ pub(crate) fn merge(
 /// Activates the version and the module parameters that were decided during the previous epoch, if any.
 pub(crate) fn begin_epoch(state: &mut Overlay<'_>) {
     if let Some(next) = state.get(&NEXT_PROTOCOL, &()) {
+        if next >= 4 {
+            state.put(&UPGRADED_FROM, &(), &version(state));
+        }
         state.put(&PROTOCOL, &(), &next);
         state.remove(NEXT_PROTOCOL.key(&()));
     }
@@ -119,5 +136,9 @@ impl Rules {
             )));
         }
         Ok(Self { protocol, fees: Parameters::of(state).fees, is_restricted: RESTRICTED.of(state) != 0 })
+    }
+
+    pub(crate) fn has_allowances(&self) -> bool {
+        self.is_restricted && self.protocol >= 4
     }
 }

@@ -223,6 +223,15 @@ impl Reader<'_> {
     pub fn history(&self) -> Result<Frontier, StateError> {
         Ok(self.read(&keys::history())?.unwrap_or_default())
     }
+
+    /// Returns what is left of an account's allowance on a restricted chain.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`StateError`] if the state cannot be read.
+    pub fn allowance(&self, account: &AccountId) -> Result<u64, StateError> {
+        self.with(|state| crate::allowance::Allowance::of(state, account).unwrap_or_default().left)
+    }
 }
 
 impl Reader<'_> {

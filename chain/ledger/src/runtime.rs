@@ -1,5 +1,6 @@
 //! The interface through which the ledger calls its modules.
 
+use crate::allowance::Exemption;
 use crate::context::Context;
 use crate::fault::Fault;
 use crate::protocol::{ModuleParameter, RESTRICTED};
@@ -63,5 +64,16 @@ pub trait Runtime {
     /// Returns the parameters of the ledger and of all modules.
     fn parameters(&self) -> &[ModuleParameter] {
         &[RESTRICTED]
+    }
+
+    /// Whether an action can do without an allowance, from protocol 4 on.
+    fn exemption(&self, _body: &Body) -> Exemption {
+        Exemption::Never
+    }
+
+    /// Returns the scheduled actions that bring the state of protocol `from` up to date. The first block after an upgrade
+    /// to protocol 4 or later runs them.
+    fn migrations(&self, _from: u16) -> Vec<Body> {
+        Vec::new()
     }
 }

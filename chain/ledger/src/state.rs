@@ -10,6 +10,7 @@ use wmall_rbft::Digest;
 use crate::account::Holding;
 use crate::codec::{Malformed, decode, encode};
 use crate::history::Frontier;
+use crate::ids::AccountId;
 use crate::keys::{self, Key};
 use crate::table::{Position, Table, TableKey};
 
@@ -69,20 +70,24 @@ impl State for WithWrites<'_> {
     }
 
     fn entries(&self, keys: RangeInclusive<Key>, max: usize) -> Result<Vec<(Key, Vec<u8>)>, StateError> {
-        // Writes after the first `max` new values cannot affect the result.
-        let (mut changed, mut values) = (Writes::new(), 0usize);
-        for (key, value) in within(self.1, &keys) {
-            if values == max {
-                break;
-            }
-            values = values.saturating_add(value.is_some().into());
-            changed.insert(*key, value.clone());
+        let mut found = Vec::new();
+        let mut next = Some(*keys.start());
+        // Pages grow while deletions empty them, so the cost follows the deletions before the last entry returned.
+        let mut size = max;
+        while let Some(first) = next.filter(|first| first <= keys.end() && found.len() < max) {
+            let page = self.0.entries(first..=*keys.end(), size)?;
+            let last = page.last().filter(|_| page.len() == size).map_or(*keys.end(), |(key, _)| *key);
+            let wanted = max.saturating_sub(found.len());
+            let written =
+                within(self.1, &(first..=last)).filter_map(|(key, value)| Some((*key, value.clone()?)));
+            let kept = page.into_iter().filter(|(key, _)| !self.1.contains_key(key));
+            found.extend(
+                BTreeMap::from_iter(kept.take(wanted).chain(written.take(wanted))).into_iter().take(wanted),
+            );
+            next = keys::following(last);
+            size = size.saturating_mul(2);
         }
-        let deleted = changed.len().saturating_sub(values);
-        for (key, value) in self.0.entries(keys, max.saturating_add(deleted))? {
-            changed.entry(key).or_insert(Some(value));
-        }
-        Ok(changed.into_iter().filter_map(|(key, value)| Some((key, value?))).take(max).collect())
+        Ok(found)
     }
 }
 
@@ -204,12 +209,39 @@ impl<'a> Overlay<'a> {
 
     /// Returns the number of keys that the current transaction adds to the state.
     pub(crate) fn new_leaves(&self) -> u64 {
-        let is_there = |key: &Key| match self.block.get(key) {
-            Some(changed) => changed.is_some(),
-            None => self.read_below(key).is_some(),
-        };
-        let new = self.transaction.iter().filter(|(key, value)| value.is_some() && !is_there(key));
-        new.count() as u64
+        self.new_keys().count() as u64
+    }
+
+    fn had_key(&self, key: &Key) -> bool {
+        self.block.get(key).map_or_else(|| self.read_below(key).is_some(), Option::is_some)
+    }
+
+    fn new_keys(&self) -> impl Iterator<Item = &Key> {
+        self.transaction
+            .iter()
+            .filter(|(key, value)| value.is_some() && !self.had_key(key))
+            .map(|(key, _)| key)
+    }
+
+    /// Whether an account had nonces or a holding before the current transaction.
+    pub(crate) fn had_account(&self, id: &AccountId) -> bool {
+        let (first, last) = keys::range_of(id);
+        let any =
+            || WithWrites(self.below, &self.block).entries(first..=last, 1).map_err(|error| self.fail(error));
+        self.had_key(&keys::account(id)) || any().is_ok_and(|found| !found.is_empty())
+    }
+
+    /// Returns the accounts to which the current transaction adds a key. Only the prefixes of the ids are right.
+    pub(crate) fn new_accounts(&self) -> Vec<AccountId> {
+        self.new_keys().map(|key| AccountId(*key)).filter(|id| !keys::is_reserved(id)).collect()
+    }
+
+    /// Returns the lowest position of a table that the current transaction has written.
+    pub(crate) fn first_written<V: Encode + Decode<()>>(
+        &self,
+        table: &Table<Position, V>,
+    ) -> Option<Position> {
+        table.position_of(self.transaction.range(table.key(&Position(0))..).next()?.0)
     }
 
     /// Merges the current transaction's changes into the block's.

@@ -25,14 +25,16 @@ pub use framework::audience::{Audience, Viewer};
 pub use framework::description::{Description, Message, Part, Style, show_amount, show_trimmed};
 pub use framework::error::{Code, ResultCode};
 pub use framework::module::{QueryError, Sections};
-pub use framework::registry::{Modules, add_proof, audience_of_query, check_invariants, launch, query};
+pub use framework::registry::{
+    Modules, add_proof, audience_of_query, check_invariants, late_disputes, launch, query,
+};
 pub use framework::views::{
     accounts, check, cosigner_of, decode_act, decode_event, describe, describe_event, description,
     details_of, electorate_of, error_code, explain, first_use, has_decisions, outgoing, result_code,
     result_codes, schemas, topics,
 };
-pub use modules::accounts::account_name;
-pub use modules::core::{assets, council, duties, issuers, keys, members, payments, records};
+pub use modules::accounts::{account_name, is_audited};
+pub use modules::core::{assets, council, duties, issuers, keys, members, payments, records, recovery};
 pub use modules::equity::{equity, gov, market, rewards, wmall};
 pub use modules::loyalty::{exchange, point, points, reserve, settlement};
 pub use modules::mall;

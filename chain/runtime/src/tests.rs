@@ -185,6 +185,26 @@ impl Chain {
         });
         assert_eq!(Some(sum), supply, "the supply is the sum of the balances");
     }
+
+    /// Continues the chain as a successor of protocol 4, with these validators.
+    fn succeed(&mut self, validators: std::ops::Range<u8>) {
+        let genesis = Genesis {
+            version: Genesis::version_for(4),
+            validators: validators.map(first_validator).collect(),
+            assets: Vec::new(),
+            predecessor: Some(wmall_ledger::Predecessor { chain: self.id.0.0, checkpoint: [0; 32] }),
+            ..genesis(FeeRule::FREE)
+        };
+        for (key, value) in crate::launch(&genesis, &Sections::new(), &self.state).unwrap() {
+            self.state.remove(&key);
+            self.state.extend(value.map(|value| (key, value)));
+        }
+        self.id = genesis.id();
+        self.now += std::mem::take(&mut self.sequence);
+        self.epoch = Epoch(0);
+        self.parent = self.id.0;
+        self.blocks = vec![self.id.0];
+    }
 }
 
 fn transfer(to: u8, units: u64) -> Body {

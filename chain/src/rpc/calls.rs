@@ -8,10 +8,10 @@ use jsonrpsee::types::ErrorObjectOwned;
 use jsonrpsee::{Extensions, PendingSubscriptionSink};
 use serde_json::{Value, json};
 use wmall_chain_api::{
-    AccountView, ActivityFilter, ActivityView, ApiCode, BlockView, Bytes, ChainApiServer, DecodedView,
-    EstimateView, Feed, Hex, HistoryView, LinkView, LookupView, ModuleParameterView, ParametersView,
-    PlaceView, PreviewView, ProofView, ReportView, SeatView, SimulationView, Stage, StatusView, Subject,
-    Submitted, TransactionState, TransactionView, ValidatorsView,
+    AccountView, ActivityFilter, ActivityView, ApiCode, BacklogView, BlockView, Bytes, ChainApiServer,
+    DecodedView, EstimateView, Feed, Hex, HistoryView, LinkView, LookupView, ModuleParameterView,
+    ParametersView, PlaceView, PreviewView, ProofView, ReportView, SeatView, SimulationView, Stage,
+    StatusView, Subject, Submitted, TransactionState, TransactionView, ValidatorsView,
 };
 use wmall_chain_runtime::{Modules, QueryError};
 use wmall_ledger::{AccountId, AssetId, Reader, Runtime, TransactionId, account_key, encode, holding_key};
@@ -19,7 +19,7 @@ use wmall_proto::status::ProcessReport;
 use wmall_rbft::Epoch;
 
 use super::access::Operator;
-use super::{Api, MAX_PER_CALL, MAX_PROVEN_HOLDINGS, PAGE_ENTRIES, error, unreadable};
+use super::{Api, MAX_PER_CALL, MAX_PROVEN_HOLDINGS, PAGE_ENTRIES, books, error, unreadable};
 use crate::index::ReceiptPosition;
 use crate::mempool::Source;
 use crate::storage::state::LedgerState;
@@ -279,6 +279,14 @@ impl ChainApiServer for Api {
         found
             .map(Bytes)
             .ok_or_else(|| error(ApiCode::NotFound, "the requested checkpoint does not exist yet"))
+    }
+
+    async fn backlog(&self) -> RpcResult<BacklogView> {
+        self.run_blocking(|this| books::backlog(&this.node.ledger).map_err(unreadable)).await
+    }
+
+    async fn invariants(&self) -> RpcResult<Option<String>> {
+        books::broken_invariant(&self.node.ledger).await
     }
 
     async fn links(&self) -> RpcResult<Vec<LinkView>> {

@@ -4,6 +4,7 @@
 //! Only the stages `ordered` and `final` acknowledge a transaction, and each comes with a proof.
 
 mod access;
+mod books;
 mod calls;
 mod counted;
 mod dispatch;

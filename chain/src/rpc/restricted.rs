@@ -234,6 +234,14 @@ impl ChainApiServer for Restricted {
         self.api.checkpoint(ends).await
     }
 
+    async fn backlog(&self) -> RpcResult<wmall_chain_api::BacklogView> {
+        self.api.backlog().await
+    }
+
+    async fn invariants(&self) -> RpcResult<Option<String>> {
+        Err(denied())
+    }
+
     async fn links(&self) -> RpcResult<Vec<LinkView>> {
         self.api.links().await
     }

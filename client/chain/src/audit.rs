@@ -4,8 +4,8 @@ use std::ops::RangeInclusive;
 
 use schemars::JsonSchema;
 use serde::Serialize;
-use wmall_chain_api::Hex;
-use wmall_client_light::ChainError;
+use wmall_chain_api::{ChainApiClient, Hex};
+use wmall_client_light::{ChainError, failed};
 use wmall_client_store::Progress;
 use wmall_ledger::Checkpoint;
 
@@ -80,5 +80,20 @@ impl ChainClient {
         }
         sum.last = before.map(|hash| hash.into());
         Ok(sum)
+    }
+
+    /// Has a validator check the modules' invariants on its final state, and returns the first one that is broken. The
+    /// result has no proof.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::Refused`] if the validator is of an earlier release or is busy, or the token is not an auditor's.
+    pub async fn broken_invariant(&self) -> Result<Option<String>, ChainError> {
+        self.nearest().await?.invariants().await.map_err(failed)
+    }
+
+    /// Returns the health findings about scheduled actions and disputes.
+    pub async fn backlog_findings(&self) -> Vec<wmall_proto::health::Finding> {
+        self.network.backlog_findings().await
     }
 }

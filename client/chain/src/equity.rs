@@ -42,7 +42,9 @@ impl ChainClient {
     /// [`ChainError::NotFound`] if there is none with this id.
     pub async fn proposal(&self, id: u64) -> Result<Proposal, ChainError> {
         let found = self.table_entry(&PROPOSALS, &Position(id.into())).await?;
-        found.ok_or_else(|| ChainError::NotFound(format!("there is no proposal {id}")))
+        found.ok_or_else(|| {
+            ChainError::NotFound(format!("there is no proposal {id}; `wmall gov proposals` lists them"))
+        })
     }
 
     /// Returns the budgets of the rewards, and their recent periods, unverified.
@@ -124,5 +126,17 @@ impl ChainClient {
     /// Only the [common errors](ChainClient#errors).
     pub async fn proposals(&self, from: u64) -> Result<Vec<Proposal>, ChainError> {
         self.query_as("gov", json!({ "proposals": { "from": from } })).await
+    }
+
+    /// Returns the result code of a proposal that passed but was not executed. Before protocol 4 there is none.
+    ///
+    /// # Errors
+    ///
+    /// Fails if no validator responds, or the token may not see this.
+    pub async fn proposal_failure(&self, id: u64) -> Result<Option<u16>, ChainError> {
+        if self.protocol().await? < 4 {
+            return Ok(None);
+        }
+        self.table_entry(&wmall_chain_runtime::gov::PROPOSAL_FAILURES, &Position(id.into())).await
     }
 }

@@ -23,6 +23,7 @@ mod mall;
 mod planner;
 mod privacy;
 mod proof_file;
+mod recovery;
 mod send;
 mod signing;
 mod statement;

@@ -152,7 +152,14 @@ impl ChainClient {
         id: Hex,
         height: u64,
     ) -> Result<(FinalReceipt, Option<Transaction>), ChainError> {
-        let (FinalBlock { mut block, path: in_history, checkpoint }, _) = self.export(height).await?;
+        let (FinalBlock { mut block, path: in_history, checkpoint }, _) = match self.export(height).await {
+            // Only an auditor's token gets whole blocks.
+            Err(refused @ ChainError::Refused(_)) => {
+                let status = self.transaction_status(id).await?;
+                return Ok((status.receipt.ok_or(refused)?, status.transaction));
+            }
+            exported => exported?,
+        };
         let missing = || ChainError::NotFound(format!("block {height} has no transaction {id}"));
         let index = block.receipts.iter().position(|receipt| receipt.id.0 == id.0).ok_or_else(missing)?;
         let hashes: Vec<_> = block.receipts.iter().map(Receipt::hash).collect();

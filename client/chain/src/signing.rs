@@ -195,6 +195,7 @@ impl ChainClient {
     ) -> Result<Transaction, ChainError> {
         const LANE: u8 = 15;
         const NEW_KEYS: u64 = 8;
+        const WORK_UNITS: u32 = 2;
         let mut signatures = 0u8;
         for account in std::collections::BTreeSet::from_iter(
             [sender]
@@ -202,9 +203,7 @@ impl ChainClient {
                 .chain(action.cosigner.or(wmall_chain_runtime::cosigner_of(&action.body)))
                 .chain(fee_payer),
         ) {
-            let known = self.entry(self.nearest().await?, &account, None).await?.0;
-            signatures +=
-                known.map(|bytes| decode::<Account>(&bytes)).transpose()?.map_or(1, |known| known.keys().1);
+            signatures += self.signers(&account).await?.map_or(1, |known| known.threshold);
         }
         let client = self.nearest().await?;
         let fees = wmall_ledger::Parameters::from(&self.parameters().await?).fees;
@@ -225,7 +224,7 @@ impl ChainClient {
         let mut unsigned = Unsigned {
             signatures,
             lane: LANE,
-            max_fee: fees.fee(bytes, NEW_KEYS).saturating_mul(2),
+            max_fee: fees.with_proof(WORK_UNITS).fee(bytes, NEW_KEYS).saturating_mul(2),
             ..unsigned
         };
         action.prove(&mut unsigned)?;
@@ -238,11 +237,7 @@ impl ChainClient {
     ///
     /// Only the [common errors](ChainClient#errors).
     pub async fn keys_of(&self, account: &AccountId) -> Result<Option<Vec<PublicKey>>, ChainError> {
-        let (account, _) = self.entry(self.nearest().await?, account, None).await?;
-        Ok(account
-            .map(|bytes| decode::<Account>(&bytes))
-            .transpose()?
-            .map(|account| account.keys().0.to_vec()))
+        Ok(self.signers(account).await?.map(|known| known.keys))
     }
 
     /// Returns the council's current keys and how many of them must sign, proven.

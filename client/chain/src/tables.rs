@@ -127,8 +127,10 @@ impl ChainClient {
     /// As [`Self::asset`].
     pub async fn asset_by_symbol(&self, symbol: &str) -> Result<AssetInfo, ChainError> {
         let id = self.table_entry(&SYMBOLS, &symbol.to_ascii_uppercase()).await?;
-        self.asset(id.ok_or_else(|| ChainError::NotFound(format!("no asset has the symbol {symbol:?}")))?)
-            .await
+        self.asset(id.ok_or_else(|| {
+            ChainError::NotFound(format!("no asset has the symbol {symbol:?}; `wmall asset ls` lists them"))
+        })?)
+        .await
     }
 
     /// Returns the first use of a sender's reference, proven, or `None` if no final transaction has used it.
@@ -184,6 +186,55 @@ impl ChainClient {
     /// [`ChainError::Refused`] if the validator's release has none.
     pub async fn module_parameters(&self) -> Result<Vec<ModuleParameterView>, ChainError> {
         self.nearest().await?.module_parameters().await.map_err(failed)
+    }
+
+    /// Reads a table entry with a proof, or with a query if the token may not have the proof.
+    pub(crate) async fn entry_or_query<K: TableKey, V: Encode + Decode<()> + DeserializeOwned>(
+        &self,
+        table: &Table<K, V>,
+        key: &K,
+        module: &str,
+        query: Value,
+    ) -> Result<Option<V>, ChainError> {
+        match self.table_entry(table, key).await {
+            Err(ChainError::Refused(_)) => self.query_as(module, query).await,
+            proven => proven,
+        }
+    }
+
+    /// Returns the ids of this chain and of its known predecessors, newest first.
+    pub(crate) async fn lineage(&self) -> Result<Vec<[u8; 32]>, ChainError> {
+        let mut all = vec![self.genesis().id().0.0];
+        if let Some(predecessor) = &self.genesis().predecessor {
+            all.push(predecessor.chain);
+            if self.protocol().await? >= 4 {
+                all.extend(
+                    self.table_entry(&wmall_ledger::PREDECESSORS, &())
+                        .await?
+                        .into_iter()
+                        .flatten()
+                        .rev()
+                        .skip(1),
+                );
+            }
+        }
+        Ok(all)
+    }
+
+    /// Returns the protocol version in force, as one validator reports it.
+    ///
+    /// # Errors
+    ///
+    /// Fails if no validator responds.
+    pub async fn protocol(&self) -> Result<u16, ChainError> {
+        Ok(self
+            .nearest()
+            .await?
+            .status()
+            .await
+            .map_err(failed)?
+            .protocol
+            .map_or(1, |protocol| protocol.current))
     }
 }
 

@@ -11,7 +11,7 @@ import { derive } from "./codec.js";
 import { WmallError } from "./errors.js";
 
 const KEY_HEAD = "wmall ed25519 secret key v1";
-const MAX_FILE = 4096;
+const MAX_FILE = 65536;
 const IS_POSIX = process.platform !== "win32";
 
 async function withFile<T>(path: string, flags: string, use: (file: FileHandle) => Promise<T>): Promise<T> {
@@ -27,7 +27,7 @@ async function withFile<T>(path: string, flags: string, use: (file: FileHandle) 
   }
 }
 
-async function readSecret(path: string, head: string, isPrivate: boolean): Promise<Uint8Array> {
+async function readSecret(path: string, head: string, isPrivate: boolean): Promise<[Uint8Array, string]> {
   const [{ mode }, { buffer, bytesRead }] = await withFile(path, "r", (file) =>
     Promise.all([file.stat(), file.read(new Uint8Array(MAX_FILE), 0, MAX_FILE)]),
   );
@@ -38,7 +38,7 @@ async function readSecret(path: string, head: string, isPrivate: boolean): Promi
   const text = new TextDecoder(encoding).decode(buffer.subarray(0, bytesRead));
   const match = new RegExp(`^\\s*${head}\\s+([0-9a-fA-F]{64})(\\s|$)`).exec(text);
   if (!match) throw new WmallError("bad_config", `${path}: expected the line "${head}" and 64 hexadecimal digits`);
-  return hex.decode(match[1]);
+  return [hex.decode(match[1]), text.slice(match[0].length)];
 }
 
 /** An Ed25519 secret key. */
@@ -47,6 +47,8 @@ export class Key {
   readonly public: Uint8Array;
   /** The account for which the key signs. */
   readonly address: string;
+  /** The keys that `wmall chain key rotate` replaced, newest first. They open older delivery addresses. */
+  readonly previous: readonly Key[] = [];
 
   constructor(seed: Uint8Array) {
     if (seed.length !== 32) throw new WmallError("usage", "a seed has 32 bytes");
@@ -57,7 +59,7 @@ export class Key {
 
   /** Returns the key as a signer of an account that has it as a replacement. `save` stores only the key. */
   forAccount(address: string): Key {
-    return Object.assign(new Key(this.#seed), { address: showAccount(parseAccount(address)) });
+    return Object.assign(new Key(this.#seed), { address: showAccount(parseAccount(address)), previous: this.previous });
   }
 
   /** Generates a random key. */
@@ -67,13 +69,18 @@ export class Key {
 
   /** Reads a key file. Rejects a file that other users can access. */
   static async load(path: string): Promise<Key> {
-    return new Key(await readSecret(path, KEY_HEAD, true));
+    const [seed, rest] = await readSecret(path, KEY_HEAD, true);
+    const seeds = [...rest.matchAll(/^\s*previous[ \t]+([0-9a-fA-F]{64})\s*$/gm)];
+    const key = Object.assign(new Key(seed), { previous: seeds.map((match) => new Key(hex.decode(match[1]))) });
+    return key.forAccount(/^\s*account[ \t]+(\S+)\s*$/m.exec(rest)?.[1] ?? key.address);
   }
 
   /** Writes the key to a new file with mode 0600. Fails if the file exists. */
   async save(path: string): Promise<void> {
     await withFile(path, "wx", async (file) => {
-      await file.writeFile(`${KEY_HEAD}\n${hex.encode(this.#seed)}\n`);
+      const account = this.address === new Key(this.#seed).address ? "" : `account ${this.address}\n`;
+      const previous = this.previous.map((key) => `previous ${hex.encode(key.#seed)}\n`).join("");
+      await file.writeFile(`${KEY_HEAD}\n${hex.encode(this.#seed)}\n${account}${previous}`);
       await file.sync();
     });
     if (IS_POSIX) await withFile(dirname(path), "r", (directory) => directory.sync());
@@ -86,7 +93,7 @@ export class Key {
 
   /** Returns the member secret of the merchant that has this key. */
   memberSecret(): MemberSecret {
-    return new MemberSecret(derive("member secret", this.#seed));
+    return new MemberSecret(derive("member secret", (this.previous.at(-1) ?? this).#seed));
   }
 
   /** Returns the secret that opens the delivery addresses of the shop that this key has opened. */
@@ -107,7 +114,7 @@ export class MemberSecret {
 
   /** Reads a file that `wmall points secret` wrote. */
   static async load(path: string): Promise<MemberSecret> {
-    return new MemberSecret(await readSecret(path, "wmall member secret 1", false));
+    return new MemberSecret((await readSecret(path, "wmall member secret 1", false))[0]);
   }
 
   /** Returns what the chain sees of a member number. */

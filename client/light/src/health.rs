@@ -297,6 +297,7 @@ pub fn finding_codes() -> Vec<&'static str> {
         .chain([ACCESS_HELD])
         .chain(STORE_NETWORK.codes)
         .chain(CHAIN_NETWORK.codes)
+        .chain(crate::backlog::BACKLOG_CODES)
         .collect()
 }
 

@@ -5,6 +5,7 @@
 
 #![warn(missing_docs)]
 
+mod backlog;
 mod checkpoints;
 mod dial;
 mod download;
@@ -21,6 +22,7 @@ mod witnesses;
 #[cfg(test)]
 mod tests;
 
+pub use backlog::BACKLOG_CODES;
 pub use dial::{Dialer, QUICK_CALL_TIMEOUT};
 pub use epochs::Epochs;
 pub use error::{ChainError, failed};

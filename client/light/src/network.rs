@@ -109,6 +109,18 @@ impl Network {
         ChainLinks::new(self.ask_each(ask).await.into_iter().filter_map(|(_, answer)| answer.ok()))
     }
 
+    /// Returns the findings about late or failed work of the ledger, from the validator with the newest block.
+    pub async fn backlog_findings(&self) -> Vec<wmall_proto::health::Finding> {
+        let ask = |client: WsClient| async move {
+            let (status, backlog) = tokio::try_join!(client.status(), client.backlog()).map_err(failed)?;
+            Ok((self.dialer.same_chain(status)?.height, backlog))
+        };
+        let all = self.ask_each(ask).await.into_iter().filter_map(|(_, answer)| answer.ok());
+        all.max_by_key(|(height, _)| *height)
+            .map(|(_, backlog)| crate::backlog::findings(&backlog))
+            .unwrap_or_default()
+    }
+
     /// Connects to a validator at which block `height` is final, or else to the one that is closest.
     pub async fn final_up_to(&self, height: u64) -> Result<Connection, ChainError> {
         self.choose(self.nearest().await, |status| height.saturating_sub(status.final_height)).await

@@ -8,6 +8,9 @@ pub trait LightApi {
     #[method(name = "status")]
     async fn status(&self) -> RpcResult<StatusView>;
 
+    #[method(name = "backlog")]
+    async fn backlog(&self) -> RpcResult<wmall_chain_base::BacklogView>;
+
     #[method(name = "links")]
     async fn links(&self) -> RpcResult<Vec<LinkView>>;
 

@@ -99,6 +99,19 @@ impl Client {
         order: &impl Citing,
         secret: &AddressSecret,
     ) -> Result<Option<String>, ClientError> {
+        self.address_with(order, std::slice::from_ref(secret)).await
+    }
+
+    /// Like [`Self::address`], for a shop that has had several keys.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::address`].
+    pub async fn address_with(
+        &self,
+        order: &impl Citing,
+        secrets: &[AddressSecret],
+    ) -> Result<Option<String>, ClientError> {
         let Some((buyer, delivery)) = order.citation() else { return Ok(None) };
         let (bucket, name) = object(&buyer, delivery)?;
         let bytes =
@@ -114,7 +127,9 @@ impl Client {
             ));
         }
         let hint = "use the key that had opened the shop when the order was placed, or its file from `wmall mall secret`";
-        open(&bytes, &buyer, secret)
+        secrets
+            .iter()
+            .find_map(|secret| open(&bytes, &buyer, secret))
             .map(Some)
             .ok_or_else(|| error(ErrorCode::Denied, "this secret does not open the address", hint))
     }

@@ -83,16 +83,24 @@ impl Chain {
         })
     }
 
-    fn config(&self, nodes: &[NodePlan], genesis: &str) -> Option<ChainConfig> {
+    /// `root` is the path from the configuration to the devnet, and `token` is `operator` or `auditor`.
+    fn config(&self, layout: &Layout, nodes: &[NodePlan], root: &str, token: &str) -> Option<ChainConfig> {
         let validators: Vec<_> = self.validators(nodes).map(|(_, rpc)| rpc.into()).collect();
-        (!validators.is_empty()).then(|| ChainConfig { validators, genesis: genesis.into(), access: None })
+        let access = layout.is_production().then(|| wmall_client::ChainAccess {
+            authorities: format!("{root}rpc/rpc.pem").into(),
+            token: format!("{root}rpc/{token}.token").into(),
+        });
+        (!validators.is_empty()).then(|| ChainConfig {
+            validators,
+            genesis: format!("{root}{}", self.genesis()).into(),
+            access,
+        })
     }
 }
 
-/// Builds the chain section of a configuration file, with `genesis` as the path from that file to the
-/// genesis. Returns `None` if there are no validators.
-pub(crate) fn chain_config(nodes: &[NodePlan], genesis: &str) -> Option<ChainConfig> {
-    Chain(None).config(nodes, genesis)
+/// Returns the `[chain]` section of a dashboard or an explorer.
+pub(crate) fn chain_config(layout: &Layout, nodes: &[NodePlan]) -> Option<ChainConfig> {
+    Chain(None).config(layout, nodes, "../../", "auditor")
 }
 
 /// Creates each chain's genesis, and the key, directories and configuration of each validator. Returns the client's
@@ -102,17 +110,16 @@ pub(crate) fn write_chain(
     nodes: &[NodePlan],
     (settings, metadata): (&Settings, &[MetadataAddress]),
 ) -> Result<Option<ChainConfig>, DevnetError> {
-    let Some(chain_config) = chain_config(nodes, "genesis") else { return Ok(None) };
-    let accounts = layout.root().join("accounts");
+    let Some(chain_config) = Chain(None).config(layout, nodes, "", "operator") else { return Ok(None) };
+    let accounts = layout.key("operator").with_file_name("");
     fs::create_dir_all(&accounts).map_err(at(&accounts))?;
     let key = KeyFile::generate().map_err(failed)?;
-    key.save(&accounts.join("operator.key")).map_err(failed)?;
+    key.save(&layout.key("operator")).map_err(failed)?;
     for chain in Chain::all(settings) {
         write_validators(layout, (&chain, &key), nodes, (settings, metadata))?;
         if chain.0.is_some() {
             let client = ClientConfig::new("../identities/admin".into(), metadata.to_vec());
-            let client =
-                ClientConfig { chain: chain.config(nodes, &format!("../{}", chain.genesis())), ..client };
+            let client = ClientConfig { chain: chain.config(layout, nodes, "../", "operator"), ..client };
             write(&chain.client(layout), client.to_text())?;
         }
     }
@@ -160,6 +167,9 @@ fn write_validators(
     if let Some(name) = &of.0 {
         sections = wmall_chain_runtime::channels::sections(name);
     }
+    if layout.is_production() {
+        sections.entry("ledger".into()).or_default().insert("restricted".into(), 1.into());
+    }
     files.create_with(&chain, &sections).map_err(failed)?;
     for (node, rpc) in of.validators(nodes) {
         let path = layout.config(&node.name, &node.kind);
@@ -172,7 +182,11 @@ fn write_validators(
             archive: (segment_blocks > 0).then(|| "store.toml".into()),
             rpc: Some(RpcConfig {
                 listen: rpc,
-                access: None,
+                access: layout.is_production().then(|| wmall_chain::AccessConfig {
+                    certificate: "../../rpc/rpc.pem".into(),
+                    key: "../../rpc/rpc.key".into(),
+                    tokens: "../../rpc/tokens".into(),
+                }),
                 index_blocks: settings.index_blocks,
                 allowed_origins: Vec::new(),
             }),

@@ -25,7 +25,7 @@ pub(crate) fn require_unused(paths: impl IntoIterator<Item = PathBuf>) -> Result
 }
 
 pub(crate) fn check_new(root: &Path) -> Result<(), DevnetError> {
-    require_unused([ACCOUNTS, "genesis", crate::gateway::ENV_FILE].map(|name| root.join(name)))
+    require_unused([ACCOUNTS, "genesis", "rpc/tokens", crate::gateway::ENV_FILE].map(|name| root.join(name)))
 }
 
 pub(crate) fn record_accounts(root: &Path) -> Result<(), DevnetError> {
@@ -44,6 +44,9 @@ pub(crate) fn remove_files(layout: &Layout, state: &State) -> Result<(), DevnetE
     match fs::read_to_string(root.join(OWN_ACCOUNTS)) {
         Ok(names) => own.extend(names.lines().map(|name| root.join(ACCOUNTS).join(name))),
         Err(_) => own.push(root.join(ACCOUNTS)),
+    }
+    if layout.is_production() {
+        own.extend(["rpc", "parties"].map(|name| root.join(name)));
     }
     let generated =
         [crate::prometheus::FOLDER, crate::gateway::ENV_FILE, crate::explorer::URL_FILE, OWN_ACCOUNTS];

@@ -101,6 +101,31 @@ impl Devnet {
     ///
     /// Returns once every node is up and the initial pools exist.
     pub async fn up(folder: &Path, binary: &Path, options: &UpOptions) -> Result<Self, DevnetError> {
+        Self::create(folder, binary, options, false).await
+    }
+
+    /// Like [`Self::up`], with a consortium's settings: a restricted chain, TLS, and one directory per party.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::up`], and if there are no validators.
+    pub async fn up_production(
+        folder: &Path,
+        binary: &Path,
+        options: &UpOptions,
+    ) -> Result<Self, DevnetError> {
+        if options.validators == 0 {
+            return Err(DevnetError::Plan("a production devnet needs validators".into()));
+        }
+        Self::create(folder, binary, options, true).await
+    }
+
+    async fn create(
+        folder: &Path,
+        binary: &Path,
+        options: &UpOptions,
+        is_production: bool,
+    ) -> Result<Self, DevnetError> {
         let plans = plan(options)?;
         fs::create_dir_all(folder).map_err(at(folder))?;
         let lock = StateLock::take(folder)?;
@@ -108,7 +133,18 @@ impl Devnet {
             return Err(DevnetError::Exists(folder.display().to_string()));
         }
         crate::cleanup::check_new(folder)?;
+        if is_production {
+            crate::production::prepare(folder, &plans)?;
+        }
         let layout = write_cluster(folder, &plans, &options.settings)?;
+        if is_production {
+            crate::production::add_party(
+                &layout,
+                "operator",
+                crate::merchants::key_of(&layout, "operator")?.account(),
+                true,
+            )?;
+        }
         prometheus::write(&layout, &plans)?;
         for plan in &plans {
             init_node(&layout, plan)?;

@@ -41,7 +41,7 @@ pub async fn run(folder: &Path, binary: &Path, files: &[PathBuf], say: Say<'_>) 
     let mut options = UpOptions { validators: 4, gateways: 1, detach: false, ..UpOptions::default() };
     options.settings.segment_blocks = demo_chain::SEGMENT_BLOCKS;
     options.settings.merchants = 2;
-    let up = Devnet::up(folder, binary, &options).await;
+    let up = Devnet::up_production(folder, binary, &options).await;
     let mut devnet = up.inspect_err(|_| {
         say(&format!("   The cluster failed to start. Its logs are under {}.", folder.display()))
     })?;

@@ -49,9 +49,8 @@ async fn wait_for(
 /// Runs the chain part of the demo: writes files to the chain, kills the primary, wipes it and restores it
 /// from the archive, then verifies a block with a light client.
 pub(crate) async fn scenes(devnet: &mut Devnet, files: &[PathBuf], say: Say<'_>) -> Result<(), DevnetError> {
-    let root = devnet.layout().root().to_path_buf();
     let chain = crate::merchants::connect(devnet.layout())?;
-    let key = KeyFile::load(&root.join("accounts/operator.key")).map_err(failed)?;
+    let key = KeyFile::load(&devnet.layout().key("operator")).map_err(failed)?;
     say("9. Writing the files to the ledger. Four validators agree on blocks and archive them in the \
          cluster:");
     let last = ingest(&chain, &key, files, say).await?;

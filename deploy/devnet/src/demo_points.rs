@@ -1,26 +1,27 @@
 //! The last part of the demo: a customer earns points at one merchant, and spends them at another.
 
-use wmall_chain_api::KeyFile;
 use wmall_chain_runtime::{exchange, points};
 
 use crate::demo_chain::Say;
 use crate::error::{DevnetError, failed};
 use crate::layout::Layout;
-use crate::merchants::{act, connect};
+use crate::merchants::{act, connect_as, key_of};
 
 const EARNED: u64 = 500;
 const SPENT: u64 = 100;
 
 pub(crate) async fn scenes(layout: &Layout, say: Say<'_>) -> Result<(), DevnetError> {
-    let (chain, customer) = (connect(layout)?, KeyFile::generate().map_err(failed)?);
-    let load = |name: &str| KeyFile::load(&layout.root().join("accounts").join(name)).map_err(failed);
-    let shop = load("merchant-1.key")?;
-    let (tea, noodles) = (shop.account(), load("merchant-2.key")?.account());
+    let customer = crate::production::new_party(layout, "customer", false)?;
+    let chain = connect_as(layout, "customer")?;
+    let shop = key_of(layout, "merchant-1")?;
+    let tea = shop.account();
+    let noodles = key_of(layout, "merchant-2")?.account();
     say("13. A customer earns loyalty points at one merchant, converts them, and spends them at another:");
     let change =
         points::Change::Award { customer: points::Customer::Account(customer.account()), units: EARNED };
     let entries = vec![points::Entry { reference: "receipt-1".into(), change }];
-    act(&chain, &shop, points::Act::Record { merchant: tea, entries }.body()).await?;
+    act(&connect_as(layout, "merchant-1")?, &shop, points::Act::Record { merchant: tea, entries }.body())
+        .await?;
     say(&format!("   the Tea House awarded {EARNED} TEA for a sale"));
     let limit = chain.quote(Some(tea), Some(noodles), EARNED).await.map_err(failed)?;
     let convert =

@@ -1,6 +1,5 @@
 //! Creates and lists WMALL on a devnet's chain, with periods that are short enough to watch.
 
-use wmall_chain_api::KeyFile;
 use wmall_chain_runtime::equity::{Act, Beneficiaries, Committee};
 use wmall_chain_runtime::wmall::ONE_WMALL;
 use wmall_chain_runtime::{Sections, assets};
@@ -35,8 +34,7 @@ pub(crate) fn add_parameters(sections: &mut Sections) {
 
 /// Gives every allocation and the foundation's only key to the operator, who passes some WMALL on to the merchants.
 pub(crate) async fn set_up(layout: &Layout, merchants: u8) -> Result<(), DevnetError> {
-    let load =
-        |name: &str| KeyFile::load(&layout.root().join(format!("accounts/{name}.key"))).map_err(failed);
+    let load = |name: &str| crate::merchants::key_of(layout, name);
     let (chain, operator) = (connect(layout)?, load("operator")?);
     let [financing, community, research, business, marketing, team] = [operator.account(); 6];
     let beneficiaries = Beneficiaries { financing, community, research, business, marketing, team }.into();

@@ -13,7 +13,7 @@ pub(crate) fn options(layout: &Layout, node: &NodeEntry) -> Vec<String> {
     if node.kind != NodeKind::Explorer {
         return Vec::new();
     }
-    let operator = KeyFile::load(&layout.root().join("accounts/operator.key"));
+    let operator = KeyFile::load(&layout.key("operator"));
     let auditor = operator.map(|key| format!("--auditor={}", key.account().address()));
     [format!("--listen={}", node.ops), "--allow-plain-http".into()].into_iter().chain(auditor).collect()
 }

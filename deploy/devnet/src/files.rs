@@ -57,8 +57,7 @@ pub fn write_cluster(root: &Path, nodes: &[NodePlan], settings: &Settings) -> Re
                     wmall_client::ClientConfig::new("../../identities/admin".into(), addresses(&metadata));
                 write(
                     &config,
-                    wmall_client::ClientConfig { chain: chain_config(nodes, "../../genesis"), ..client }
-                        .to_text(),
+                    wmall_client::ClientConfig { chain: chain_config(&layout, nodes), ..client }.to_text(),
                 )?;
             }
             NodeKind::MetadataNode { .. } => {
@@ -67,7 +66,7 @@ pub fn write_cluster(root: &Path, nodes: &[NodePlan], settings: &Settings) -> Re
                 Issuer::save(&identity, &certificate, &key)?;
                 let mut raw = metadata_config(node, &metadata, settings);
                 if let Some(dashboard) = &mut raw.dashboard {
-                    dashboard.chain = chain_config(nodes, "../../genesis");
+                    dashboard.chain = chain_config(&layout, nodes);
                     dashboard.store = settings.dashboard_downloads.then(|| "../../client.toml".into());
                 }
                 write(&config, raw.to_text())?;

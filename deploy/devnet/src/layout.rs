@@ -109,6 +109,25 @@ impl Layout {
     pub fn channel(&self, name: &str) -> PathBuf {
         self.root.join("channels").join(format!("{name}.toml"))
     }
+
+    /// Whether the devnet has a restricted chain, TLS and one directory per party.
+    pub fn is_production(&self) -> bool {
+        self.root.join("rpc/tokens").exists()
+    }
+
+    /// Returns the directory of a party on a production devnet.
+    pub fn party(&self, name: &str) -> PathBuf {
+        self.root.join("parties").join(name)
+    }
+
+    /// Returns the key file of `operator`, `gateway`, `arbiter` or `merchant-N`.
+    pub fn key(&self, name: &str) -> PathBuf {
+        if self.is_production() {
+            self.party(name).join("account.key")
+        } else {
+            self.root.join(format!("accounts/{name}.key"))
+        }
+    }
 }
 
 pub(crate) fn write(path: &Path, text: Result<String, ConfigError>) -> Result<(), DevnetError> {

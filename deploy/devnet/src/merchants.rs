@@ -41,7 +41,20 @@ pub(crate) fn sections(settings: &Settings) -> Sections {
 
 /// Connects to the devnet's chain.
 pub(crate) fn connect(layout: &Layout) -> Result<ChainClient, DevnetError> {
-    let config = ClientConfig::load(&layout.client()).map_err(failed)?;
+    open(&layout.client())
+}
+
+/// Connects with a party's own token, if the devnet has tokens.
+pub(crate) fn connect_as(layout: &Layout, party: &str) -> Result<ChainClient, DevnetError> {
+    if layout.is_production() { open(&layout.party(party).join("client.toml")) } else { connect(layout) }
+}
+
+pub(crate) fn key_of(layout: &Layout, party: &str) -> Result<KeyFile, DevnetError> {
+    KeyFile::load(&layout.key(party)).map_err(failed)
+}
+
+fn open(file: &std::path::Path) -> Result<ChainClient, DevnetError> {
+    let config = ClientConfig::load(file).map_err(failed)?;
     ChainClient::new(&config.chain.ok_or_else(|| failed("the devnet has no chain"))?, Duration::from_secs(60))
         .map_err(failed)
 }
@@ -75,12 +88,9 @@ pub(crate) async fn set_up(layout: &Layout, count: u8) -> Result<(), DevnetError
     if count == 0 {
         return Ok(());
     }
-    let (chain, accounts) = (connect(layout)?, layout.root().join("accounts"));
-    let council = KeyFile::load(&accounts.join("operator.key")).map_err(failed)?;
-    let new_key = |name: &str| {
-        let key = KeyFile::generate().map_err(failed)?;
-        key.save(&accounts.join(format!("{name}.key"))).map_err(failed).map(|()| key)
-    };
+    let chain = connect(layout)?;
+    let council = key_of(layout, "operator")?;
+    let new_key = |name: &str| crate::production::new_party(layout, name, name == "arbiter");
     let admit = |key: &KeyFile, name: &str, role: Role| {
         let deposit = if role == Role::Merchant { DEPOSIT } else { 0 };
         members::Act::Admit { account: key.account(), name: name.into(), roles: vec![role], deposit }.body()

@@ -47,9 +47,10 @@ impl ChainWatch {
     pub(super) async fn run(&self) {
         loop {
             let _ = tokio::time::timeout(IDLE, self.asked.notified()).await;
-            let (answers, links) = tokio::join!(self.client.statuses(), self.client.links());
+            let (answers, links, backlog) =
+                tokio::join!(self.client.statuses(), self.client.links(), self.client.backlog_findings());
             let network = links.status();
-            let findings = [chain_health(&answers), network.findings(&CHAIN_NETWORK)].concat();
+            let findings = [chain_health(&answers), network.findings(&CHAIN_NETWORK), backlog].concat();
             let all = answers.into_iter().map(|(address, status)| match status {
                 Err(_) => Validator { name: address.to_string(), answer: None },
                 Ok(status) => Validator {

@@ -6,7 +6,7 @@ use super::*;
 pub(crate) struct User {
     pub(crate) key: String,
     pub(super) address: String,
-    public_key: String,
+    pub(super) public_key: String,
 }
 
 impl User {
@@ -23,7 +23,7 @@ impl User {
         Self::of(cluster, cluster.folder().join(format!("accounts/{name}.key")).display().to_string())
     }
 
-    fn of(cluster: &Cluster, key: String) -> Self {
+    pub(super) fn of(cluster: &Cluster, key: String) -> Self {
         let shown = cluster.run(&["chain", "key", "show", &key]);
         let word = |start| shown.split_whitespace().find(|word| word.starts_with(start)).unwrap().to_string();
         Self { address: word("wmall1"), public_key: word("wmallpk1"), key }

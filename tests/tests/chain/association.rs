@@ -1,7 +1,7 @@
 //! Elects validators on a chain of real processes under load, and has the new ones decide on a proposal.
 
 use super::assets::{User, assert_says, decide, enact};
-use super::points::{up_with_merchants, words};
+use super::points::{up_in_production, words};
 use super::*;
 
 /// Starts a node that has no seat, and returns its address.
@@ -21,7 +21,7 @@ fn start_candidate(cluster: &Cluster, name: &str) -> (Beside, String) {
 #[test]
 #[ignore = "test-all: a longer incident"]
 fn an_election_replaces_validators_while_one_winner_is_down_and_another_equivocates() {
-    let cluster = &up_with_merchants(&["4", "--equity"]);
+    let cluster = &up_in_production(&["4", "--equity"]);
     let (operator, load) = (User::operator(cluster), Load::begin(cluster, 2));
     // One election follows another without a gap, so a ballot is never late.
     let settings = "--set gov.seats=4 --set gov.election_s=10 --set gov.term_s=10 --set gov.voting_s=25";

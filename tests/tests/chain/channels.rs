@@ -168,7 +168,7 @@ fn cluster_ip(cluster: &Cluster) -> std::net::IpAddr {
 
 #[test]
 fn point_crosses_to_a_side_chain_and_back_or_is_refunded() {
-    let cluster = super::points::up_with_merchants(&["1", "--channels", "1"]);
+    let cluster = super::points::up_in_production(&["1", "--channels", "1"]);
     let (main, side) = (On(&cluster, cluster.config()), On::channel(&cluster));
     let ([alice, relay], gateway) =
         (["alice", "relay"].map(|name| User::new(&cluster, name)), User::of_devnet(&cluster, "gateway"));

@@ -1,7 +1,7 @@
 //! Trades WMALL through the CLI, and pays dividends and the rewards of a real data node.
 
 use super::assets::{User, assert_says, enact};
-use super::points::{up_with_merchants, words};
+use super::points::{up_in_production, words};
 use super::*;
 
 /// A process that is killed on drop.
@@ -16,7 +16,7 @@ impl Drop for Running {
 #[test]
 #[ignore = "test-all: waits for three periods of rewards"]
 fn holders_trade_and_earn_and_a_data_node_is_rewarded() {
-    let cluster = &up_with_merchants(&["2", "--equity"]);
+    let cluster = &up_in_production(&["2", "--equity"]);
     let [tea, noodle, gateway, operator] =
         ["merchant-1", "merchant-2", "gateway", "operator"].map(|name| User::of_devnet(cluster, name));
     let [alice, host] = ["alice", "host"].map(|name| User::new(cluster, name));
@@ -36,6 +36,7 @@ fn holders_trade_and_earn_and_a_data_node_is_rewarded() {
     );
     enact(cluster, &words("equity budget --trade 0 --storage 2.50"));
     enact(cluster, &["equity", "attestors", &operator.address]);
+    sends(&tea, &format!("chain allowance grant {}", host.address));
     sends(
         &host,
         &format!("node payout {} --node-config {}", host.address, cluster.node_config("data-1").display()),
@@ -47,7 +48,7 @@ fn holders_trade_and_earn_and_a_data_node_is_rewarded() {
     for _ in 0..2 {
         sends(&alice, "market buy WMALL --amount 100 --price 0.7 --reference first");
     }
-    awaits("market book WMALL", &|book| book["auctions"][0]["price"] == "60000000");
+    awaits("market book WMALL", &|book| book["auctions"][0]["price"] == "50000000");
     let rest = cluster.json(&["market", "orders", &tea.address]);
     assert_eq!(rest[0]["terms"]["units"], "200000000");
     sends(&tea, &format!("market cancel {}", rest[0]["id"].as_str().unwrap()));

@@ -4,7 +4,7 @@ use serde_json::json;
 
 use super::assets::{User, assert_says};
 use super::explorer::Browser;
-use super::points::{up_with_merchants, words};
+use super::points::{up_in_production, words};
 use super::*;
 
 const ADDRESS: &str = "17 Canary Wharf\nLondon";
@@ -83,7 +83,7 @@ fn check_pages(cluster: &Cluster, [shop, alice, referrer]: [&User; 3]) {
 
 #[test]
 fn an_order_is_placed_shipped_partly_returned_and_rated() {
-    let cluster = &up_with_merchants(&["2", "--equity", "--explorer"]);
+    let cluster = &up_in_production(&["2", "--equity", "--explorer"]);
     let [shop, noodle, gateway, arbiter] =
         ["merchant-1", "merchant-2", "gateway", "arbiter"].map(|name| User::of_devnet(cluster, name));
     let [alice, referrer] = ["alice", "referrer"].map(|name| User::new(cluster, name));

@@ -9,13 +9,18 @@ pub(super) fn up_with_merchants(options: &[&str]) -> Cluster {
     Cluster::up_with(&[&VALIDATORS_ALONE[..], &["--segment-blocks", "0", "--merchants"], options].concat())
 }
 
+/// Like [`up_with_merchants`], with a restricted chain and a token for each signer.
+pub(super) fn up_in_production(options: &[&str]) -> Cluster {
+    up_with_merchants(&[options, &["--production"]].concat())
+}
+
 pub(crate) fn words(command: &str) -> Vec<&str> {
     command.split(' ').collect()
 }
 
 #[test]
 fn a_new_merchant_awards_points_that_are_converted_and_withdrawn() {
-    let cluster = &up_with_merchants(&["1"]);
+    let cluster = &up_in_production(&["1"]);
     let [shop, till, alice] = ["shop", "till", "alice"].map(|name| User::new(cluster, name));
     let gateway = User::of_devnet(cluster, "gateway");
     let sends = |user: &User, command: &str| user.sends(cluster, &words(command));
@@ -86,14 +91,14 @@ fn a_new_merchant_awards_points_that_are_converted_and_withdrawn() {
     fails(&shop, "settlement withdraw --amount 0.0001", "excess");
     enact(cluster, &words("member suspend CAKE"));
     fails(&shop, "points award --member 7 --points 1 --reference r5", "suspended");
-    sends(&alice, "exchange sell CAKE --points 50");
+    fails(&alice, "exchange sell CAKE --points 50", "suspended");
     assert_says(shows("points ls")[1]["blocked"].as_str().unwrap(), "suspended");
     assert_eq!(shows("member ls")[3]["status"], "suspended");
 }
 
 #[test]
 fn a_statement_closes_by_itself_and_its_export_is_verified_offline() {
-    let cluster = &up_with_merchants(&["1", "--settlement-period", "20s"]);
+    let cluster = &up_in_production(&["1", "--settlement-period", "20s"]);
     let [shop, arbiter] = ["merchant-1", "arbiter"].map(|name| User::of_devnet(cluster, name));
     shop.sends(cluster, &words("exchange buy TEA --points 1000"));
     let has_purchase = |statement: &&Value| statement["net"] == "9.9700";

@@ -7,7 +7,7 @@ use aws_lc_rs::hmac;
 use serde_json::json;
 
 use super::assets::{User, assert_says};
-use super::points::{up_with_merchants, words};
+use super::points::{up_in_production, words};
 use super::*;
 
 pub(crate) fn card(cluster: &Cluster, shop: &User, member: &str) -> (i64, i64) {
@@ -38,7 +38,7 @@ fn import_despite_kills(cluster: &Cluster, shop: &User, options: &[&str]) -> (Va
 
 #[test]
 fn an_import_counts_once_despite_kills() {
-    let cluster = &up_with_merchants(&["1"]);
+    let cluster = &up_in_production(&["1"]);
     let shop = User::of_devnet(cluster, "merchant-1");
     let (mut text, mut nets) = ("Reference;Member;Amount\r\n".to_string(), [0i64; 50]);
     for row in 0..8000i64 {
@@ -64,7 +64,7 @@ fn an_import_counts_once_despite_kills() {
 #[ignore = "real: needs the Online Retail invoices"]
 fn a_real_year_of_invoices_is_imported_despite_kills() {
     let Some(file) = wmall_tests::skip::real_data("WMALL_INVOICES") else { return };
-    let cluster = &up_with_merchants(&["1", "--explorer"]);
+    let cluster = &up_in_production(&["1", "--explorer"]);
     let shop = User::of_devnet(cluster, "merchant-1");
     let columns = "reference=invoice,member=customer,amount=total_milli_gbp";
     let (totals, points) =
@@ -143,7 +143,7 @@ impl Connector {
 
 #[test]
 fn accepted_webhooks_survive_a_halted_chain_and_a_kill() {
-    let cluster = &up_with_merchants(&["1"]);
+    let cluster = &up_in_production(&["1"]);
     let shop = User::of_devnet(cluster, "merchant-1");
     shop.sends(cluster, &words("points award --member 9 --points 1 --reference used"));
     let connector = Connector::start(cluster, &shop);

@@ -9,6 +9,9 @@ use crate::ids::{AccountId, AssetId};
 use crate::money::{self, MoneyError};
 use crate::{accrual, keys};
 
+/// The module `reserve`, which corrects mistaken attestations.
+const RESERVE_MODULE: u16 = 10;
+
 impl Context<'_, '_> {
     /// Returns an account's holding of an asset, with a zero balance if it never held any.
     pub fn holding(&self, account: &AccountId, asset: AssetId) -> Holding {
@@ -101,9 +104,14 @@ impl Context<'_, '_> {
     ///
     /// # Errors
     ///
-    /// [`Fault::Forbidden`] unless this module has called [`Self::allow_reclaim`] for the asset.
+    /// [`Fault::Forbidden`] unless this module has called [`Self::allow_reclaim`] for the asset, or is `reserve`
+    /// and issues it.
     pub fn reclaim(&mut self, from: &AccountId, asset: AssetId, units: u64) -> Result<(), MoneyError> {
-        self.step(|this| this.state.get(&RECLAIMERS, &asset) == Some(this.module))?;
+        if self.protocol >= 4 && self.module == RESERVE_MODULE {
+            self.of_issuer(asset)?;
+        } else {
+            self.step(|this| this.state.get(&RECLAIMERS, &asset) == Some(this.module))?;
+        }
         self.destroy(from, asset, units)
     }
 
@@ -188,6 +196,9 @@ impl Context<'_, '_> {
     }
 
     pub(super) fn check_not_frozen(&self, account: &AccountId, asset: AssetId) -> Result<(), Fault> {
+        if self.is_suspended(account) {
+            return Err(Fault::Suspended);
+        }
         let is_frozen =
             self.is_freezable(asset) && self.state.get(&FROZEN, &(asset, account.prefix())).is_some();
         if is_frozen { Err(Fault::Frozen) } else { Ok(()) }
@@ -212,6 +223,9 @@ impl Context<'_, '_> {
         self.check_account(&to)?;
         if self.state.read::<Asset>(&keys::asset(asset)).is_none() {
             return self.explained(Err(MoneyError::UnknownAsset(asset)));
+        }
+        if self.protocol >= 4 && self.pots.contains(&to) {
+            accrual::exclude(self.state, self.time, &to, asset);
         }
         accrual::before_move(
             self.state,

@@ -12,7 +12,7 @@ use crate::ids::{AccountId, AssetId};
 use crate::keys;
 use crate::money::{MoneyError, fee_pot, pot};
 use crate::parameters::{BadParameters, Parameters};
-use crate::protocol::{self, ModuleParameter, NEXT_PROTOCOL, NEXT_VALUES, PERMITS};
+use crate::protocol::{self, ModuleParameter, NEXT_PROTOCOL, NEXT_VALUES, PERMITS, SUSPENDED};
 use crate::seats::{NextSeats, Seats, SeatsError, is_address};
 
 /// The modules `keys`, `council` and `duties`.
@@ -23,6 +23,8 @@ const MEMBERS_MODULE: u16 = 8;
 const EQUITY_MODULE: u16 = 13;
 /// The module `gov`, which turns elections into validator changes.
 pub(crate) const GOV_MODULE: u16 = 16;
+/// The module `recovery`, which replaces lost keys.
+const RECOVERY_MODULE: u16 = 22;
 
 impl Context<'_, '_> {
     /// Charges a change. If another module attempts it, the transaction fails and the change is rolled back.
@@ -190,5 +192,50 @@ impl Context<'_, '_> {
         account.set_keys(keys, threshold)?;
         self.state.write(key, &account);
         Ok(())
+    }
+
+    /// Returns an account's keys, or `None` if it has never sent a transaction.
+    pub fn account(&self, id: &AccountId) -> Option<Account> {
+        self.read_key(&keys::account(id))
+    }
+
+    /// Makes `key` the only key of an account, and lifts its suspension.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`BadKeys`] unless the module is `recovery`.
+    pub fn replace_key(&mut self, id: &AccountId, key: PublicKey) -> Result<(), BadKeys> {
+        self.step(|this| this.module == RECOVERY_MODULE).map_err(|_| BadKeys)?;
+        let mut account = self.account(id).map_or_else(|| Account::shared(*id, vec![key], 1), Ok)?;
+        account.set_keys(vec![key], 1)?;
+        self.state.write(keys::account(id), &account);
+        self.set_suspended(id, false).map_err(|_| BadKeys)
+    }
+
+    /// Stops an account from sending, signing for others and paying, or lets it again. Needs protocol 4.
+    ///
+    /// # Errors
+    ///
+    /// [`Fault::Forbidden`] unless the module is `members` or `recovery`.
+    pub fn set_suspended(&mut self, account: &AccountId, is_suspended: bool) -> Result<(), Fault> {
+        self.step(|this| [MEMBERS_MODULE, RECOVERY_MODULE].contains(&this.module))?;
+        // Nobody could lift a suspension of the council.
+        if self.is_suspended(account) != is_suspended && *account != crate::genesis::council() {
+            let mut all = self.state.get(&SUSPENDED, &()).unwrap_or_default();
+            all.retain(|other| other != account);
+            all.extend(is_suspended.then_some(*account));
+            self.state.put(&SUSPENDED, &(), &all);
+        }
+        Ok(())
+    }
+
+    /// Raises an account's allowance to `units`, and returns the increase.
+    ///
+    /// # Errors
+    ///
+    /// [`Fault::Forbidden`] unless the module is `members`.
+    pub fn grant_allowance(&mut self, account: &AccountId, units: u64) -> Result<u64, Fault> {
+        self.step(|this| this.module == MEMBERS_MODULE)?;
+        Ok(crate::allowance::raise(self.state, account, units))
     }
 }

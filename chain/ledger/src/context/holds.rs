@@ -5,6 +5,7 @@ use wmall_rbft::Time;
 use super::{Context, STEP_WORK};
 use crate::codec::encode;
 use crate::due;
+use crate::due::Priority;
 use crate::events::{HoldState, LedgerEvent};
 use crate::fault::Fault;
 use crate::hold::{HOLDS, Hold, HoldTerms, LAST_HOLD, held};
@@ -23,8 +24,12 @@ impl Context<'_, '_> {
         self.check_account(&terms.payee)?;
         self.transfer((&terms.payer, &held()), terms.asset, terms.units)?;
         let id = self.state.get(&LAST_HOLD, &()).unwrap_or(0).saturating_add(1);
-        let (origin, body) = ((&self.chain, self.sender, self.id), Body { module: 0, payload: encode(&id) });
-        let expiry = due::insert(self.state, Time(terms.until_ms), origin, body).0;
+        let expiry = self
+            .enqueue(Priority::User, None, Time(terms.until_ms), Body { module: 0, payload: encode(&id) })
+            .0;
+        if !self.pots.contains(&terms.payee) {
+            self.appoint(terms.payee);
+        }
         self.state.put(&LAST_HOLD, &(), &id);
         self.state.put(&HOLDS, &Position(id.into()), &Hold { module: self.module, terms, expiry });
         self.record(&LedgerEvent::Hold { hold: id, state: HoldState::Placed, terms });
@@ -100,7 +105,7 @@ impl Context<'_, '_> {
         for (to, units) in [(payee, paid), (payer, rest)].into_iter().filter(|(_, units)| *units > 0) {
             self.move_units((held(), to), asset, units)?;
         }
-        due::cancel(self.state, 0, Position(hold.expiry));
+        due::cancel(self.state, Priority::User, 0, Position(hold.expiry));
         self.state.remove(HOLDS.key(&Position(id.into())));
         self.record(&LedgerEvent::Hold { hold: id, state, terms: hold.terms });
         Ok(())

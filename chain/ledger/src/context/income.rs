@@ -75,4 +75,16 @@ impl Context<'_, '_> {
         self.state.put(&STREAM, &(), &stream);
         Ok(())
     }
+
+    /// Stops the income of a module's account. From protocol 4 on, this also happens when a module pays the asset into an
+    /// account of its own; [`Self::set_deposited`] declares who earns instead.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::fund_stream`].
+    pub fn set_idle(&mut self, account: &AccountId) -> Result<(), Fault> {
+        let asset = self.stream(|this, stream| stream.module == this.module)?.asset;
+        crate::accrual::exclude(self.state, self.time, account, asset);
+        Ok(())
+    }
 }

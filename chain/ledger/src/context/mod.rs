@@ -8,6 +8,7 @@ mod funds;
 mod governance;
 mod holds;
 mod income;
+mod schedule;
 
 use std::cell::Cell;
 use std::ops::RangeInclusive;
@@ -27,7 +28,7 @@ use crate::protocol::ModuleParameter;
 use crate::state::Overlay;
 use crate::table::{Position, Table, TableKey};
 use crate::transaction::{Body, Transaction};
-use crate::{due, keys, money};
+use crate::{keys, money};
 
 /// Maximum work of one transaction or scheduled action.
 pub const TRANSACTION_WORK: u64 = 2 << 20;
@@ -69,6 +70,8 @@ pub struct Context<'a, 'b> {
     /// The module's accounts that it has asked for.
     pots: Vec<AccountId>,
     work: Cell<u64>,
+    max_work: u64,
+    appointed: Vec<AccountId>,
     /// Whether the module has attempted something forbidden. It then fails, whatever it returns.
     has_trespassed: bool,
     /// Why the transaction was rejected. Simulations report it; it is not part of any receipt or hash.
@@ -96,6 +99,7 @@ pub(crate) struct Call<'a> {
     pub(crate) block: (ChainId, Sequence, Time),
     /// The sender and the id of the transaction.
     pub(crate) origin: (AccountId, TransactionId),
+    pub(crate) max_work: u64,
 }
 
 /// The outcome of running a module.
@@ -105,6 +109,8 @@ pub(crate) struct Ran {
     pub(crate) reason: Option<String>,
     pub(crate) details: Option<Vec<u8>>,
     pub(crate) work: u64,
+    /// See [`Context::appoint`].
+    pub(crate) appointed: Vec<AccountId>,
 }
 
 impl<'a> Call<'a> {
@@ -122,6 +128,7 @@ impl<'a> Call<'a> {
             serve,
             block: (chain, sequence, time),
             origin: (sender, id),
+            max_work,
         } = self;
         let mut context = Context {
             state,
@@ -134,6 +141,8 @@ impl<'a> Call<'a> {
             failed_call: None,
             pots: Vec::new(),
             work: Cell::new(0),
+            max_work,
+            appointed: Vec::new(),
             has_trespassed: false,
             reason: None,
             details: None,
@@ -154,7 +163,8 @@ impl<'a> Call<'a> {
             result: fault.map_or(done, |fault| Err(fault as u16)).map(|()| context.events),
             reason: fault.map(|fault| fault.to_string()).or(context.reason),
             details: context.details.filter(|_| fault.is_none()),
-            work: context.work.get().min(TRANSACTION_WORK),
+            work: context.work.get().min(max_work),
+            appointed: context.appointed,
         }
     }
 }
@@ -197,7 +207,7 @@ impl Context<'_, '_> {
         if self.protocol >= 2 {
             self.work.set(self.work.get().saturating_add(work));
         }
-        self.work.get() <= TRANSACTION_WORK
+        self.work.get() <= self.max_work
     }
 
     /// Charges one step, and checks that the module `may` take it. Protocol 1 allows everything.
@@ -224,7 +234,9 @@ impl Context<'_, '_> {
             || match self.authority {
                 Authority::Transaction(transaction) => {
                     transaction.unsigned.sender == *account
-                        || self.charge(READ_WORK) && signed_for(self.state, transaction, account).is_some()
+                        || self.charge(READ_WORK)
+                            && signed_for(self.state, transaction, account).is_some()
+                            && !self.is_suspended(account)
                 }
                 Authority::Schedule => false,
                 Authority::Genesis => true,
@@ -332,36 +344,14 @@ impl Context<'_, '_> {
         }
     }
 
-    /// Schedules an action for the first block whose time is `at` or later. It runs through
-    /// [`crate::Runtime::run_due`].
-    pub fn schedule(&mut self, at: Time, payload: Vec<u8>) {
-        if self.protocol >= 2 {
-            self.schedule_cancellable(at, payload);
-        } else {
-            due::push(
-                self.state,
-                at,
-                (&self.chain, self.sender, self.id),
-                Body { module: self.module, payload },
-            );
-        }
+    /// Gives an account an allowance on a restricted chain, because the action gives it a right or a duty. An account that
+    /// the action pays gets one without this call.
+    pub fn appoint(&mut self, account: AccountId) {
+        self.appointed.push(account);
     }
 
-    /// Like [`Self::schedule`], and returns the position to pass to [`Self::cancel`]. Needs protocol 2.
-    pub fn schedule_cancellable(&mut self, at: Time, payload: Vec<u8>) -> Position {
-        if !self.charge(STEP_WORK.saturating_add(payload.len() as u64)) {
-            return Position(0);
-        }
-        due::insert(
-            self.state,
-            at,
-            (&self.chain, self.sender, self.id),
-            Body { module: self.module, payload },
-        )
-    }
-
-    /// Cancels one of the module's scheduled actions. Returns false if it has run or was cancelled already.
-    pub fn cancel(&mut self, action: Position) -> bool {
-        self.charge(STEP_WORK) && due::cancel(self.state, self.module, action)
+    /// Whether an account can neither send nor pay; see [`Self::set_suspended`].
+    pub fn is_suspended(&self, account: &AccountId) -> bool {
+        self.protocol >= 4 && crate::protocol::is_suspended(self.state, account)
     }
 }

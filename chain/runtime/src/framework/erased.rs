@@ -8,8 +8,7 @@ use wmall_proofs::Binding;
 use super::module::{Decree, QueryError};
 use super::prelude::*;
 use super::proof::Claim;
-
-type Read<T> = Result<T, StateError>;
+use super::source::Read;
 
 /// The items of a [`Module`], under the same names.
 #[expect(clippy::type_complexity, reason = "the fields are function signatures")]
@@ -33,6 +32,8 @@ pub(crate) struct AnyModule {
     pub(crate) query: fn(Value, Reader<'_>) -> Result<Value, QueryError>,
     pub(crate) audience: fn(&Value) -> Option<Audience>,
     pub(crate) broken_invariant: fn(Reader<'_>) -> Read<Option<String>>,
+    pub(crate) migration: fn(u16) -> Option<Vec<u8>>,
+    pub(crate) late_disputes: fn(Reader<'_>, u64) -> Read<usize>,
     pub(crate) is_duty: fn(&Unsigned) -> bool,
     pub(crate) overrule_council: fn(&Context<'_, '_>) -> Option<Failure>,
     pub(crate) readers: fn(&Key, Reader<'_>) -> Read<Vec<Audience>>,
@@ -102,6 +103,8 @@ impl AnyModule {
             audience: |query| Some(M::Query::deserialize(query).ok()?.audience()),
             broken_invariant: M::broken_invariant,
             is_duty: M::is_duty,
+            late_disputes: M::late_disputes,
+            migration: M::migration,
             overrule_council: M::overrule_council,
             readers: M::readers,
             owner_of: M::owner_of,

@@ -100,7 +100,7 @@ errors! {
         "encode the action with an SDK that matches the chain's protocol";
     OutOfBounds = 18, "out_of_bounds",
         "a value is zero, empty or out of range",
-        "correct the value; docs/limits.md has the limits";
+        "change the value that the cause names, and send it again";
     UnknownAsset = 19, "unknown_asset",
         "there is no such asset",
         "`wmall asset ls` lists the assets";

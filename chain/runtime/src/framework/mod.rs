@@ -10,4 +10,5 @@ pub(crate) mod module;
 pub(crate) mod prelude;
 pub(crate) mod proof;
 pub(crate) mod registry;
+pub(crate) mod source;
 pub(crate) mod views;

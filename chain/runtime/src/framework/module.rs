@@ -68,9 +68,19 @@ pub(crate) trait Module: Sync {
         Ok(())
     }
 
+    /// Returns the encoded scheduled action that brings the module's state up from an earlier protocol, if it needs one.
+    fn migration(_from: u16) -> Option<Vec<u8>> {
+        None
+    }
+
     /// Returns a description of the first of the module's invariants that does not hold.
     fn broken_invariant(_: Reader<'_>) -> Result<Option<String>, StateError> {
         Ok(None)
+    }
+
+    /// Returns how many of the first disputes have used more than half of their time for a ruling.
+    fn late_disputes(_: Reader<'_>, _now_ms: u64) -> Result<usize, StateError> {
+        Ok(0)
     }
 
     /// Whether this is a system transaction; see [`wmall_ledger::Runtime::is_duty`].
@@ -151,6 +161,21 @@ pub(crate) trait Action: 'static {
     /// Whether the action continues something that was already paid for or permitted. A restricted chain lets it add
     /// state, so the module must bound how often it can succeed.
     fn is_follow_up(&self) -> bool {
+        false
+    }
+
+    /// Whether the action claims, cashes out or protects what the sender owns, and therefore needs no allowance.
+    fn is_exit(&self) -> bool {
+        false
+    }
+
+    /// Whether the action is an appointed duty whose growth the module bounds. It needs no allowance.
+    fn is_appointed_duty(&self) -> bool {
+        false
+    }
+
+    /// Whether the action only stops something, and therefore applies as soon as two thirds of the seats agree.
+    fn is_protective(&self) -> bool {
         false
     }
 

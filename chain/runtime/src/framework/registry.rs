@@ -4,8 +4,8 @@ use std::sync::LazyLock;
 
 use serde_json::{Value, json};
 use wmall_ledger::{
-    BadGenesis, Body, Context, FirstUpgrade, Genesis, Launch, ModuleParameter, RESTRICTED, Reader, Runtime,
-    State, StateError, Transaction, Unsigned, Writes,
+    ALLOWANCE, BadGenesis, Body, Context, Exemption, FirstUpgrade, Genesis, Launch, ModuleParameter,
+    RESTRICTED, Reader, Runtime, State, StateError, Transaction, Unsigned, Writes,
 };
 use wmall_proofs::{Binding, ProofError};
 
@@ -25,7 +25,7 @@ pub(crate) fn find(number: u16) -> Result<&'static AnyModule, Code> {
 }
 
 /// Decodes the action in a body, of whichever protocol version.
-pub(super) fn action(body: &Body) -> Option<Box<dyn Action>> {
+pub(crate) fn action(body: &Body) -> Option<Box<dyn Action>> {
     (find(body.module).ok()?.action)(&body.payload, u16::MAX).ok()
 }
 
@@ -89,6 +89,20 @@ impl Runtime for Modules {
         action(body).is_some_and(|action| action.is_follow_up())
     }
 
+    fn exemption(&self, body: &Body) -> Exemption {
+        match action(body) {
+            Some(action) if action.is_follow_up() || action.is_appointed_duty() => Exemption::Always,
+            Some(action) if action.is_exit() => Exemption::Daily,
+            _ => Exemption::Never,
+        }
+    }
+
+    fn migrations(&self, from: u16) -> Vec<Body> {
+        let body =
+            |module: &AnyModule| Some(Body { module: module.number, payload: (module.migration)(from)? });
+        Self::ALL.iter().filter_map(body).collect()
+    }
+
     fn proof_weight(&self, body: &Body) -> u32 {
         let claim =
             find(body.module).ok().and_then(|module| (module.claim)(&body.payload, &[0; 32], [0; 32]));
@@ -109,7 +123,7 @@ impl Runtime for Modules {
     fn parameters(&self) -> &[ModuleParameter] {
         static ALL: LazyLock<Vec<ModuleParameter>> = LazyLock::new(|| {
             let of_modules = Modules::ALL.iter().flat_map(|module| module.parameters);
-            [RESTRICTED].into_iter().chain(of_modules.copied()).collect()
+            [RESTRICTED, ALLOWANCE].into_iter().chain(of_modules.copied()).collect()
         });
         &ALL
     }
@@ -208,4 +222,13 @@ pub fn check_invariants(state: &dyn State) -> Result<(), StateError> {
         Some(broken) => Err(StateError(format!("module {}: {broken}", module.name))),
         None => Ok(()),
     })
+}
+
+/// Returns the number of disputes that have used more than half of their time for a ruling. Each module counts up to 256.
+///
+/// # Errors
+///
+/// Returns [`StateError`] if the state is unreadable.
+pub fn late_disputes(state: &dyn State, now_ms: u64) -> Result<usize, StateError> {
+    Modules::ALL.iter().map(|module| (module.late_disputes)(Reader(state), now_ms)).sum()
 }

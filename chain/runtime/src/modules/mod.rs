@@ -34,5 +34,6 @@ impl Registry for Modules {
         AnyModule::of::<privacy::private::Private>(),
         AnyModule::of::<privacy::credentials::Credentials>(),
         AnyModule::of::<privacy::shielded::Shielded>(),
+        AnyModule::of::<core::recovery::Recovery>(),
     ];
 }

@@ -23,3 +23,4 @@ pub(crate) const CHANNELS_MODULE: u16 = 18;
 pub(crate) const PRIVATE_MODULE: u16 = 19;
 pub(crate) const CREDENTIALS_MODULE: u16 = 20;
 pub(crate) const SHIELDED_MODULE: u16 = 21;
+pub(crate) const RECOVERY_MODULE: u16 = 22;

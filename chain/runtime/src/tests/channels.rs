@@ -40,10 +40,10 @@ fn decide(chain: &mut Chain, body: Body) -> u16 {
 fn connect(chain: &mut Chain, peer: ChainId, side: Side) {
     let connect =
         Act::Connect { peer: peer.0.0, epoch: 0, validators: VALIDATORS.map(public).into(), side }.body();
-    assert_eq!(
-        [chain.send(1, connect.clone()), decide(chain, connect.clone()), decide(chain, connect)],
-        [24, 0, 18]
-    );
+    assert_eq!([chain.send(1, connect.clone()), decide(chain, connect.clone())], [24, 0]);
+    if Reader(&chain.state).protocol().unwrap().0 < 4 {
+        assert_eq!(decide(chain, connect), 18);
+    }
 }
 
 fn other(number: u64) -> Chain {
@@ -187,4 +187,78 @@ let timeout_ms = 2 + 3 * pick as u64;
             prop_assert_eq!(locked, vouchers + in_flight);
         }
     }
+}
+
+#[test]
+fn a_bridge_binds_its_asset_pauses_and_follows_a_successor() {
+    use crate::channels::BOUND_OUTBOX;
+    let [mut main, mut side] = [0, 1].map(|age| {
+        Chain::of(&Genesis {
+            version: Genesis::version_for(4),
+            time: Time(NOW - age),
+            ..third(FeeRule::FREE)
+        })
+    });
+    let peer = main.id.0.0;
+    let validators = || VALIDATORS.map(public).to_vec();
+    let vouchers = |of, symbol: &str| {
+        Act::Connect {
+            peer,
+            epoch: 0,
+            validators: validators(),
+            side: Side::BoundVouchers { of, symbol: symbol.into(), decimals: 2 },
+        }
+        .body()
+    };
+    assert_eq!(
+        decide(
+            &mut main,
+            Act::Connect {
+                peer: side.id.0.0,
+                epoch: 0,
+                validators: validators(),
+                side: Side::Lock { asset: POINTS }
+            }
+            .body()
+        ),
+        0
+    );
+    assert_eq!(main.send(1, send(side.id, 2, 10, 999)), 0);
+    let claim = |main: &mut Chain| {
+        Act::Claim {
+            peer: main.id.0.0,
+            id: 0,
+            proof: Snapshot::of(main, &VALIDATORS).proof(&BOUND_OUTBOX.key(&Position(0))),
+        }
+        .body()
+    };
+    let pause = |paused| Act::Pause { peer, paused }.body();
+    for (decision, code) in [
+        (vouchers(AssetId(7), "WRONG"), 1807),
+        (pause(true), 1806),
+        (vouchers(POINTS, "RIGHT"), 1806),
+        (pause(false), 0),
+    ] {
+        assert_eq!([decide(&mut side, decision), side.send(9, claim(&mut main))], [0, code]);
+    }
+    assert_eq!(decide(&mut side, vouchers(AssetId(7), "AGAIN")), 18, "vouchers are outstanding");
+
+    main.succeed(20..24);
+    assert_eq!(
+        decide(&mut side, Act::Repoint { peer, successor: main.id.0.0, validators: validators() }.body()),
+        0
+    );
+    assert_eq!([side.send(9, claim(&mut main)), side.send(2, send(main.id, 2, 10, 999))], [1802, 0]);
+    let proven = Snapshot::of(&mut side, &VALIDATORS);
+    assert_eq!(main.send(9, Act::Settle { id: 0, proof: proven.proof(&CLAIMED.key(&(peer, 0))) }.body()), 0);
+    assert_eq!(
+        main.send(
+            9,
+            Act::Claim { peer: side.id.0.0, id: 0, proof: proven.proof(&OUTBOX.key(&Position(0))) }.body()
+        ),
+        0
+    );
+    let proof = Snapshot::of(&mut main, &VALIDATORS).proof(&CLAIMED.key(&(side.id.0.0, 0)));
+    assert_eq!(side.send(9, Act::Settle { id: 0, proof }.body()), 0);
+    assert_eq!([1, 2].map(|who| main.balance(&account(who))), [990, 1010]);
 }

@@ -137,6 +137,14 @@ impl Runtime for Observed {
         Modules.is_follow_up(body)
     }
 
+    fn exemption(&self, body: &Body) -> wmall_ledger::Exemption {
+        Modules.exemption(body)
+    }
+
+    fn migrations(&self, from: u16) -> Vec<Body> {
+        Modules.migrations(from)
+    }
+
     fn proof_weight(&self, body: &Body) -> u32 {
         Modules.proof_weight(body)
     }
@@ -242,6 +250,9 @@ fn every_action_succeeds_in_a_recorded_chain_that_replays_to_the_same_hashes() {
         }));
     }
     missing.retain(|case| !cases.contains(case));
+    // This code follows an action that has succeeded, but is only valid in a proposal.
+    let code = crate::wmall::NEEDS_PROPOSAL;
+    missing.retain(|case| !matches!(*case, Case::Action { module, variant, .. } if cases.contains(&Case::Action { module, variant, code })));
     assert!(missing.is_empty(), "use these in a test, and run `make record-chains`: {missing:?}");
 }
 
@@ -289,4 +300,21 @@ fn select_recordings() {
         selected.add(recording);
     }
     std::fs::write(file_of(protocol), encode(&selected)).unwrap();
+}
+
+/// Returns the recorded transactions of each action in the registry.
+pub(super) fn samples() -> Vec<Vec<Transaction>> {
+    let mut all = BTreeMap::<_, Vec<_>>::new();
+    for protocol in 3..=NEWEST_PROTOCOL {
+        let packed: Packed = decode(&std::fs::read(file_of(protocol)).unwrap()).unwrap();
+        for sent in packed.blocks.into_iter().flat_map(|block| block.transactions) {
+            let body = &sent.unsigned.body;
+            if crate::check(body, NEWEST_PROTOCOL).is_ok() {
+                let variants = (crate::framework::registry::find(body.module).unwrap().act_variants)();
+                all.entry((body.module, variant_of(&body.payload, variants))).or_default().push(sent);
+            }
+        }
+    }
+    assert_eq!(all.len() as u32, Modules::ALL.iter().map(|module| (module.act_variants)()).sum::<u32>());
+    all.into_values().collect()
 }

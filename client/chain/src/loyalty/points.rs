@@ -7,7 +7,8 @@ use wmall_chain_runtime::exchange::{RATES, Rate};
 use wmall_chain_runtime::explain;
 use wmall_chain_runtime::members::{MEMBERS, Member};
 use wmall_chain_runtime::points::{
-    Act, CARDS, Card, Customer, ENTRIES, ENTRY_CONFLICT, Entry, Event, MERCHANTS, PROGRAMS, Program,
+    Act, CARDS, Card, Customer, ENTRIES, ENTRY_CONFLICT, Entry, Event, MERCHANTS, PENDING_UNITS, PROGRAMS,
+    Program, Recorded,
 };
 use wmall_chain_runtime::reserve::Backing;
 use wmall_client_light::ChainError;
@@ -91,7 +92,8 @@ impl ChainClient {
     ///
     /// As [`Self::table_entry`].
     pub async fn card(&self, asset: AssetId, customer: &Customer) -> Result<Card, ChainError> {
-        Ok(self.table_entry(&CARDS, &customer.position(asset)).await?.unwrap_or_default())
+        let query = json!({ "card": { "asset": asset, "customer": customer } });
+        Ok(self.entry_or_query(&CARDS, &customer.position(asset), "points", query).await?.unwrap_or_default())
     }
 
     /// Returns a merchant's rate if it has posted one, proven.
@@ -176,11 +178,47 @@ impl ChainClient {
             Err(error) => error.into_rejection().map_err(SendError::into_cause)?.code,
         };
         for (index, entry) in entries.iter().enumerate().filter(|_| code == ENTRY_CONFLICT) {
-            let first = self.table_entry(&ENTRIES, &(merchant, entry.reference.clone())).await?;
+            let first = self.till_entry(&merchant, &entry.reference).await?;
             if first.is_some_and(|first| first.content != entry.content()) {
                 return Err(RecordError::Conflict(index));
             }
         }
         Err(RecordError::Rejected { code, reason: explain(code) })
+    }
+
+    /// Returns the entry that a merchant has recorded under a reference. Only an auditor's token gets a proof.
+    ///
+    /// # Errors
+    ///
+    /// Fails if no validator responds, or the token may not see this.
+    pub async fn till_entry(
+        &self,
+        merchant: &AccountId,
+        reference: &str,
+    ) -> Result<Option<Recorded>, ChainError> {
+        let query = json!({ "entry": { "merchant": merchant, "reference": reference } });
+        self.entry_or_query(&ENTRIES, &(*merchant, reference.into()), "points", query).await
+    }
+
+    /// Returns the units of a customer's awards that are still pending.
+    ///
+    /// # Errors
+    ///
+    /// Fails if no validator responds, or the token may not see this.
+    pub async fn pending_points(&self, asset: AssetId, customer: &Customer) -> Result<u64, ChainError> {
+        match customer {
+            _ if self.protocol().await? < 4 => Ok(0),
+            Customer::Account(account) => {
+                self.quoted(
+                    "points",
+                    json!({ "pending": { "asset": asset, "account": account } }),
+                    "the response is malformed",
+                )
+                .await
+            }
+            Customer::Member(_) => {
+                Ok(self.table_entry(&PENDING_UNITS, &customer.position(asset)).await?.unwrap_or(0))
+            }
+        }
     }
 }

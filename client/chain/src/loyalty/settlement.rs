@@ -3,9 +3,11 @@
 use bincode::{Decode, Encode};
 use wmall_chain_api::{ChainApiClient, Hex};
 use wmall_chain_runtime::members::Member;
-use wmall_chain_runtime::settlement::{DEPOSITS, Deposit, STATEMENTS, Statement, statement_position};
+use wmall_chain_runtime::settlement::{
+    DEPOSITS, Deposit, LIABILITIES, Liability, STATEMENTS, Statement, statement_position,
+};
 use wmall_client_light::{ChainError, Connection, failed};
-use wmall_ledger::{CertifiedCheckpoint, Genesis, KeyProof, LightClient, Position, decode};
+use wmall_ledger::{CertifiedCheckpoint, Genesis, Key, KeyProof, LightClient, Position, Table, decode};
 use wmall_rbft::Zip215;
 
 use crate::ChainClient;
@@ -29,10 +31,30 @@ impl StatementProof {
     /// [`ChainError::NotProven`] if the proof is invalid for this genesis, [`ChainError::NotFound`] if it proves
     /// that the statement was not closed.
     pub fn verify(&self, genesis: &Genesis) -> Result<(Statement, u64), ChainError> {
+        self.verify_entry(genesis, &STATEMENTS)
+    }
+
+    /// Verifies the result of [`ChainClient::liability_proof`] for the same period as this statement.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::verify`]. A statement from before protocol 4 has no liability.
+    pub fn verify_liability(&self, genesis: &Genesis, proof: &Self) -> Result<Liability, ChainError> {
+        if (self.member, self.period) != (proof.member, proof.period) {
+            return Err(ChainError::NotProven("the liability is of another statement".into()));
+        }
+        Ok(proof.verify_entry(genesis, &LIABILITIES)?.0)
+    }
+
+    fn verify_entry<V: Encode + Decode<()>>(
+        &self,
+        genesis: &Genesis,
+        table: &Table<Position, V>,
+    ) -> Result<(V, u64), ChainError> {
         let mut light = LightClient::new(genesis)?;
         self.ends.iter().try_for_each(|end| light.follow(end, &Zip215))?;
         light.check(&self.checkpoint, &Zip215)?;
-        let key = STATEMENTS.key(&statement_position(self.member, self.period));
+        let key = table.key(&statement_position(self.member, self.period));
         let checkpoint = &self.checkpoint.checkpoint;
         let value = self
             .proof
@@ -65,7 +87,49 @@ impl ChainClient {
         merchant: &Member,
         period: u32,
     ) -> Result<StatementProof, ChainError> {
-        let key = &STATEMENTS.key(&statement_position(merchant.id, period));
+        self.period_proof(merchant, period, &STATEMENTS.key(&statement_position(merchant.id, period))).await
+    }
+
+    /// Returns the proof of a closed statement's points, if it closed under protocol 4 or later.
+    ///
+    /// # Errors
+    ///
+    /// Fails if no validator responds, or the token may not see this.
+    pub async fn liability_proof(
+        &self,
+        merchant: &Member,
+        period: u32,
+    ) -> Result<Option<StatementProof>, ChainError> {
+        let at = statement_position(merchant.id, period);
+        if self.protocol().await? < 4 || self.table_entry(&LIABILITIES, &at).await?.is_none() {
+            return Ok(None);
+        }
+        self.period_proof(merchant, period, &LIABILITIES.key(&at)).await.map(Some)
+    }
+
+    /// Returns a merchant's points in the open statement, without a proof. Before protocol 4 there are none.
+    ///
+    /// # Errors
+    ///
+    /// Fails if no validator responds, or the token may not see this.
+    pub async fn liability(&self, merchant: &Member) -> Result<Option<Liability>, ChainError> {
+        if self.protocol().await? < 4 {
+            return Ok(None);
+        }
+        let at_ms = wmall_base::clock::now_ms();
+        self.query_as(
+            "settlement",
+            serde_json::json!({ "liability": { "merchant": merchant.account, "at_ms": at_ms } }),
+        )
+        .await
+    }
+
+    async fn period_proof(
+        &self,
+        merchant: &Member,
+        period: u32,
+        key: &Key,
+    ) -> Result<StatementProof, ChainError> {
         let request = |client: Connection| async move {
             let view = client.state_proof(Hex(*key)).await.map_err(failed)?;
             self.entry_of(&client, &view, key).await?;

@@ -61,8 +61,12 @@ impl ChainClient {
     ///
     /// [`ChainError::NotFound`] if the merchant has never opened one.
     pub async fn shop(&self, merchant: &AccountId) -> Result<Shop, ChainError> {
-        let missing =
-            || ChainError::NotFound(format!("{} has no shop (`wmall mall open`)", merchant.address()));
+        let missing = || {
+            ChainError::NotFound(format!(
+                "the merchant {} has not opened a shop; `wmall mall search` finds what is on sale",
+                merchant.address()
+            ))
+        };
         self.table_entry(&SHOPS, merchant).await?.ok_or_else(missing)
     }
 

@@ -5,7 +5,9 @@ use serde::Serialize;
 use serde_json::json;
 use wmall_base::clock::now_ms;
 use wmall_chain_api::{Hex, KeyFile};
-use wmall_chain_runtime::channels::{Act, CLAIMED, OUTBOX, PEERS, Peer, Side, Transfer};
+use wmall_chain_runtime::channels::{
+    Act, BOUND_OUTBOX, CLAIMED, LINKS, Link, OUTBOX, PEERS, Peer, Side, Transfer,
+};
 use wmall_chain_runtime::explain;
 use wmall_client_light::ChainError;
 use wmall_ledger::{Body, CertifiedCheckpoint, Key, Position, encode};
@@ -48,7 +50,7 @@ impl ChainClient {
                 "the council of chain {own:.16} has not connected chain {peer:.16}; see `wmall bridge connect`"
             ))
         };
-        self.latest_entry(&PEERS, peer).await?.ok_or_else(none)
+        self.latest_entry(&PEERS, &self.link(peer).await?.peer).await?.ok_or_else(none)
     }
 
     /// Returns the first 65,536 transfers that this chain has sent and not settled, as one validator reports them.
@@ -147,8 +149,10 @@ impl ChainClient {
     ) -> Result<Relayed, ChainError> {
         let own = self.network.genesis.id().0.0;
         let id = transfer.id;
-        let sent = OUTBOX.key(&Position(id.into()));
-        let claim = CLAIMED.key(&(own, id));
+        let at = Position(id.into());
+        let sent = OUTBOX.key(&at);
+        let proven = if peer.link(&own).await?.bound.is_some() { BOUND_OUTBOX.key(&at) } else { sent };
+        let claim = CLAIMED.key(&(self.link(&transfer.peer).await?.own, id));
         let is_settleable = |((certified, _), claimed): &ProvenEntry| {
             claimed.is_some() || certified.checkpoint.time.0 > transfer.deadline_ms
         };
@@ -157,7 +161,7 @@ impl ChainClient {
             if now_ms() > transfer.deadline_ms {
                 // Only a block after the deadline proves that the transfer has expired.
                 peer.advance(key).await?;
-            } else if let (proof, Some(_)) = self.entry_for(peer, key, &sent).await? {
+            } else if let (proof, Some(_)) = self.entry_for(peer, key, &proven).await? {
                 let claimed =
                     peer.act(key, Act::Claim { peer: own, id, proof: encode(&proof) }.body()).await?;
                 obstacle = explain(claimed.receipt.code);
@@ -171,5 +175,33 @@ impl ChainClient {
             return Err(failed("settle", explain(code)));
         }
         Ok(if claimed.is_some() { Relayed::Delivered } else { Relayed::Refunded })
+    }
+
+    /// Returns the ids that a bridge uses, and whether it is paused.
+    ///
+    /// # Errors
+    ///
+    /// Fails if no validator responds, or the token may not see this.
+    pub async fn link(&self, peer: &[u8; 32]) -> Result<Link, ChainError> {
+        let stored = if self.protocol().await? >= 4 { self.latest_entry(&LINKS, peer).await? } else { None };
+        Ok(stored.unwrap_or(Link::new(self.genesis().id().0.0, *peer)))
+    }
+
+    /// Returns the decision that points this chain's bridge at `peer`, if the bridge still trusts a predecessor of it.
+    ///
+    /// # Errors
+    ///
+    /// Fails if no validator responds, or the token may not see this.
+    pub async fn repointing(&self, peer: &Self) -> Result<Option<Body>, ChainError> {
+        let successor = peer.genesis().id().0.0;
+        for id in peer.lineage().await? {
+            match self.peer(&id).await {
+                Err(ChainError::NotFound(_)) => continue,
+                found => drop(found?),
+            }
+            let validators = peer.genesis().validators.iter().map(|validator| validator.key).collect();
+            return Ok((id != successor).then(|| Act::Repoint { peer: id, successor, validators }.body()));
+        }
+        Ok(None)
     }
 }

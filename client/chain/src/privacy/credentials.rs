@@ -150,8 +150,17 @@ impl ChainClient {
     ) -> Result<WeeklyCertificate, ChainError> {
         let request = self.holder(&key.account(), &holder).await?.request;
         let header = header(&self.network.genesis.id().0.0, &key.account());
-        let signature = IssuerKey::of_seed(&key.seed())
-            .and_then(|issuer| issuer.sign(&request, &header, &signed_messages(week, &values)));
+        let registered = self.issuer(&key.account()).await?.key;
+        let issuer = key
+            .lineage()
+            .filter_map(|key| IssuerKey::of_seed(&key.seed()).ok())
+            .find(|issuer| issuer.public() == registered);
+        let issuer = issuer.ok_or_else(|| {
+            ChainError::Refused(
+                "the issuer has another key; register this one with `wmall credential issuer`".into(),
+            )
+        })?;
+        let signature = issuer.sign(&request, &header, &signed_messages(week, &values));
         let signature =
             signature.map_err(|why| ChainError::Refused(format!("{}: {why}", holder.address())))?;
         Ok(WeeklyCertificate { holder, week, values, signature })
@@ -172,8 +181,9 @@ impl ChainClient {
                 "the issuer has not certified this account for this week or the next".into(),
             ));
         }
-        let secret = ReaderKey::of_account(key)
-            .open_message(BACKUP_INFO, &backup)
+        let secret = key
+            .lineage()
+            .find_map(|key| ReaderKey::of_account(&key).open_message(BACKUP_INFO, &backup))
             .and_then(|secret| secret.try_into().ok());
         let file = secret.map(|secret| CredentialFile {
             chain: self.network.genesis.id().0.0,

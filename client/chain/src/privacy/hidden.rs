@@ -78,8 +78,9 @@ fn seal(reader: ReaderId, opening: &Opening) -> Result<Vec<u8>, ChainError> {
 }
 
 /// Returns `None` unless `sealed` is for this reader, and is the commitment's true opening.
-fn open(reader: &ReaderKey, commitment: &[u8; 32], sealed: &[u8]) -> Option<Opening> {
-    let message = reader.open_message(&info(commitment), sealed)?;
+fn open(key: &KeyFile, commitment: &[u8; 32], sealed: &[u8]) -> Option<Opening> {
+    let message =
+        key.lineage().find_map(|key| ReaderKey::of_account(&key).open_message(&info(commitment), sealed))?;
     let (units, seed) = message.split_first_chunk()?;
     Some(Opening { units: u64::from_le_bytes(*units), seed: seed.try_into().ok()? })
         .filter(|opening| opening.commitment() == *commitment)
@@ -112,11 +113,10 @@ fn choose(mut notes: Vec<OwnNote>, units: u64) -> Result<(Vec<OwnNote>, u64), Ch
 impl AuditedNote {
     /// Opens the new notes of an action with the auditor's key. Returns `None` if it cannot open every one.
     pub fn all_in(action: &Move, auditor: &KeyFile) -> Option<Vec<Self>> {
-        let reader = ReaderKey::of_account(auditor);
         let audit = |output: &Output| {
             Some(Self {
                 owner: output.owner,
-                units: open(&reader, &output.commitment, &output.for_auditor)?.units,
+                units: open(auditor, &output.commitment, &output.for_auditor)?.units,
             })
         };
         action.outputs.iter().map(audit).collect()
@@ -160,7 +160,7 @@ impl ChainClient {
             wmall_chain_api::ChainApiClient::transaction(&client, first.transaction.into()).await.ok()?;
         let outputs = json!(view).pointer_mut("/decoded/transaction/action/move/outputs")?.take();
         let change = serde_json::from_value::<Vec<Output>>(outputs).ok()?.pop()?;
-        let seed = open(&ReaderKey::of_account(key), &change.commitment, &change.for_owner)?.seed;
+        let seed = open(key, &change.commitment, &change.for_owner)?.seed;
         let expected = seed_for_change(*seed.first_chunk()?, units);
         (seed[..24] == expected[..24]).then_some(seed == expected)
     }
@@ -185,7 +185,7 @@ impl ChainClient {
     /// Only the [common errors](ChainClient#errors).
     pub async fn notes(&self, key: &KeyFile) -> Result<Vec<OwnNote>, ChainError> {
         let owner = key.account();
-        let reader = ReaderKey::of_account(key);
+
         let mut own = Vec::new();
         let client = self.network.final_up_to(self.newest_final().await.unwrap_or(0)).await?;
         let mut from = 0u64;
@@ -197,9 +197,9 @@ impl ChainClient {
                 return Err(ChainError::NotProven("the validator listed notes out of order".into()));
             }
             from = next;
-            let opened = page.into_iter().filter_map(|note| {
-                Some((open(&reader, &note.output.commitment, &note.output.for_owner)?, note))
-            });
+            let opened = page
+                .into_iter()
+                .filter_map(|note| Some((open(key, &note.output.commitment, &note.output.for_owner)?, note)));
             // Anyone can encrypt an opening, so only the state shows that a note exists.
             let prove = async |(Opening { units, seed }, note): (Opening, HiddenNote)| {
                 let stored = self.table_entry(&NOTES, &note_position(&owner, note.id)).await?;
@@ -292,17 +292,18 @@ mod tests {
 
     #[test]
     fn a_note_opens_only_for_its_reader_and_its_commitment() {
-        let reader = ReaderKey::generate();
+        let reader = KeyFile::generate().unwrap();
         let opening = Opening { units: 7, seed: [1; 32] };
-        let sealed = seal(reader.id(), &opening).unwrap();
+        let sealed = seal(ReaderKey::of_account(&reader).id(), &opening).unwrap();
         let commitment = opening.commitment();
         assert_eq!(
             (sealed.len(), open(&reader, &commitment, &sealed)),
             (wmall_chain_runtime::shielded::SEALED_BYTES, Some(opening))
         );
-        assert_eq!(open(&ReaderKey::generate(), &commitment, &sealed), None);
-        let boast =
-            reader.id().seal_message(&info(&commitment), &[&700u64.to_le_bytes()[..], &[1; 32]].concat());
+        assert_eq!(open(&KeyFile::generate().unwrap(), &commitment, &sealed), None);
+        let boast = ReaderKey::of_account(&reader)
+            .id()
+            .seal_message(&info(&commitment), &[&700u64.to_le_bytes()[..], &[1; 32]].concat());
         assert_eq!(open(&reader, &commitment, &boast.unwrap()), None);
     }
 

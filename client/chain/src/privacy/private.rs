@@ -120,13 +120,15 @@ impl Disclosure {
         let parts =
             parts.and_then(|(length, rest)| rest.split_at_checked(u32::from_le_bytes(*length) as usize));
         let (head, content) = parts.ok_or_else(|| invalid("this is not a disclosure file"))?;
-        let Self { salt, proof } = wmall_ledger::decode(head)?;
+        // A record of a predecessor is followed by that chain's id.
+        let (Self { salt, proof }, origin) = wmall_ledger::decode(head)
+            .or_else(|_| wmall_ledger::decode(head).map(|head| (head, genesis.id().0.0)))?;
         let proven = verify_proof_file(&proof, genesis)?
             .pop()
             .filter(|proven| matches!(proven.claim, Claim::PrivateRecord { .. }));
         let record = proven.and_then(|proven| serde_json::from_value::<PrivateRecord>(proven.value).ok());
         let record = record.ok_or_else(|| invalid("the proof shows no private record"))?;
-        if commitment(&genesis.id().0.0, (&record.collection, &record.author), &salt, content) != record.id {
+        if commitment(&origin, (&record.collection, &record.author), &salt, content) != record.id {
             return Err(invalid("the content does not match the commitment on the chain"));
         }
         Ok((record, content))
@@ -141,6 +143,8 @@ pub struct PrivateRecords<'a> {
     name: String,
     collection: Collection,
     bucket: BucketName,
+    /// The ids of the chain and its predecessors. A commitment has that of the chain on which it was made.
+    chains: Vec<[u8; 32]>,
 }
 
 impl ChainClient {
@@ -194,6 +198,7 @@ impl<'a> PrivateRecords<'a> {
             )
         };
         Ok(Self {
+            chains: chain.lineage().await?,
             store,
             chain,
             key,
@@ -229,7 +234,12 @@ impl<'a> PrivateRecords<'a> {
     async fn audience(&self) -> Result<Audience, PrivateError> {
         let mut readers = Vec::new();
         for member in &self.collection.members {
-            readers.push(self.chain.reader_of(member).await?);
+            match self.chain.reader_of(member).await {
+                // A member whose key was replaced has no reader key until it registers again.
+                Err(ChainError::NotFound(_))
+                    if ![self.collection.owner, self.key.account()].contains(member) => {}
+                reader => readers.push(reader?),
+            }
         }
         let wraps = self.store.supports_attributes().await?;
         let is_immutable =
@@ -303,12 +313,20 @@ impl<'a> PrivateRecords<'a> {
         }
         let (download, attributes) = self.store.get_with_attributes(&self.bucket, &self.object(id)?).await?;
         let opened = self.decrypt(download, attributes.header(WRAPPED_KEY)).await?;
-        if self.commitment(&record.author, &opened) == Some(*id) { Ok(opened) } else { Err(altered()) }
+        if self.origin(id, &record.author, &opened.plain).is_some() { Ok(opened) } else { Err(altered()) }
     }
 
-    fn commitment(&self, author: &AccountId, opened: &Opened) -> Option<[u8; 32]> {
-        let (salt, content) = opened.plain.split_first_chunk()?;
-        Some(commitment(&self.chain.genesis().id().0.0, (&self.name, author), salt, content))
+    /// Returns the id of each chain, with the commitment that a salt and its content have there.
+    fn commitments(&self, author: &AccountId, plain: &[u8]) -> impl Iterator<Item = ([u8; 32], [u8; 32])> {
+        self.chains.iter().filter_map(move |chain| {
+            let (salt, content) = plain.split_first_chunk()?;
+            Some((*chain, commitment(chain, (&self.name, author), salt, content)))
+        })
+    }
+
+    /// Returns the id of the chain on which a record was made.
+    fn origin(&self, id: &[u8; 32], author: &AccountId, plain: &[u8]) -> Option<[u8; 32]> {
+        self.commitments(author, plain).find(|(_, found)| found == id).map(|(chain, _)| chain)
     }
 
     async fn decrypt(&self, download: Download, wrapped: Option<&[u8]>) -> Result<Opened, PrivateError> {
@@ -318,16 +336,16 @@ impl<'a> PrivateRecords<'a> {
         let id = download.manifest().id();
         let mut stored = Vec::new();
         download.copy_to(&mut stored, None).await?;
-        let reader = ReaderKey::of_account(self.key);
-        let key = FileKey::of(&stored, &reader)
-            .or_else(|| FileKey::from_wrapped(wrapped?, &reader))
-            .ok_or_else(|| {
-                error(
-                    ErrorCode::Denied,
-                    "the record is not encrypted to this account",
-                    "the collection's owner must run `wmall private grant` for it",
-                )
-            })?;
+        let open = |reader: ReaderKey| {
+            FileKey::of(&stored, &reader).or_else(|| FileKey::from_wrapped(wrapped?, &reader))
+        };
+        let key = self.key.lineage().find_map(|key| open(ReaderKey::of_account(&key))).ok_or_else(|| {
+            error(
+                ErrorCode::Denied,
+                "the record is not encrypted to this account",
+                "the collection's owner must run `wmall private grant` for it",
+            )
+        })?;
         Ok(Opened { id, plain: key.decrypt(&stored).ok_or_else(altered)?, file: RecordFile { stored, key } })
     }
 
@@ -351,7 +369,9 @@ impl<'a> PrivateRecords<'a> {
             .chain
             .proof_file(&[Claim::PrivateRecord { collection: self.collection.number, id: *id }])
             .await?;
-        let head = wmall_ledger::encode(&Disclosure { salt: std::array::from_fn(|at| plain[at]), proof });
+        let mut head = wmall_ledger::encode(&Disclosure { salt: std::array::from_fn(|at| plain[at]), proof });
+        let origin = self.origin(id, &self.record(id).await?.author, &plain);
+        head.extend(origin.filter(|origin| *origin != self.chain.genesis().id().0.0).into_iter().flatten());
         let file = [MAGIC, &(head.len() as u32).to_le_bytes(), &head, &plain[32..]].concat();
         Disclosure::verify(&file, self.chain.genesis())?;
         Ok(file)

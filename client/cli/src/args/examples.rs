@@ -171,9 +171,10 @@ struct Example {
 fn add_examples(command: clap::Command, depth: usize, examples: &[&Example]) -> clap::Command {
     let declared = command.get_after_help().map(ToString::to_string);
     let example = declared.as_deref().or(examples.first().map(|example| example.text));
-    if let Some(example) = example.filter(|_| !command.has_subcommands()) {
-        return command.after_help(format!("Example:\n  {example}"));
-    }
+    let command = match example.filter(|_| depth > 0 && !command.is_subcommand_required_set()) {
+        Some(example) => command.after_help(format!("Example:\n  {example}")),
+        None => command,
+    };
     command.mut_subcommands(|inner| {
         let name = inner.get_name();
         let mut own = examples.to_vec();

@@ -82,6 +82,7 @@ fn refuse(error: &clap::Error) -> ! {
         && let Some(ContextValue::String(unknown)) = error.get(ContextKind::InvalidSubcommand)
         && let Some(hint) = suggest::for_unknown(&command(), &words, unknown)
     {
+        let hint = if format == Format::Table { hint.replace('\n', "\n       ") } else { hint };
         let _ = Failure::usage(format!("unrecognized subcommand '{unknown}'")).hint(hint).report(format);
         std::process::exit(error.exit_code())
     }
@@ -90,8 +91,11 @@ fn refuse(error: &clap::Error) -> ! {
     }
     let text = error.to_string();
     let reason = match error.kind() {
-        ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => "no command was given",
-        _ => text.lines().next().unwrap_or_default().trim_start_matches("error: "),
+        ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => "no command was given".into(),
+        _ => Vec::from_iter(
+            text.trim_start_matches("error: ").lines().map(str::trim).take_while(|line| !line.is_empty()),
+        )
+        .join(" "),
     };
     let _ = Failure::usage(reason).hint("`--help` lists the commands and options").report(format);
     std::process::exit(error.exit_code())

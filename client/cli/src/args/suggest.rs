@@ -6,6 +6,7 @@ use clap::Command;
 const SYNONYMS: &[(&str, &[&str])] = &[
     ("balance", &["chain account"]),
     ("key new", &["key create"]),
+    ("chain balance", &["chain account"]),
     ("pay", &["chain transfer"]),
     ("send", &["chain transfer"]),
     ("cp", &["put", "get"]),
@@ -51,7 +52,7 @@ pub(super) fn for_unknown(root: &Command, line: &[String], unknown: &str) -> Opt
         Some(format!("`wmall {words}`: {}", about.split(". ").next()?))
     };
     let lines = Vec::from_iter(synonyms.copied().chain(elsewhere).filter_map(describe).take(MAX_SUGGESTIONS));
-    (!lines.is_empty()).then(|| lines.join("\n       "))
+    (!lines.is_empty()).then(|| lines.join("\n"))
 }
 
 #[cfg(test)]

@@ -48,14 +48,15 @@ fn variants(schema: &Value) -> Vec<[String; 3]> {
     };
     let about = |schema: &Value| schema["description"].as_str().unwrap_or_default().to_string();
     let variant = |one: &Value| match one["properties"].as_object().and_then(|all| all.values().next()) {
+        Some(value) if value.get("properties").is_none() => [keys(one), "one value".into(), about(one)],
         Some(fields) => [keys(one), keys(fields), about(one)],
         None => [one["const"].to_string().replace('"', "`"), String::new(), about(one)],
     };
     match schema["oneOf"].as_array() {
         Some(all) => all.iter().map(variant).collect(),
-        None => {
-            Vec::from_iter(schema.get("properties").map(|_| [String::new(), keys(schema), about(schema)]))
-        }
+        None => Vec::from_iter(
+            schema.get("properties").map(|_| ["(the only one)".into(), keys(schema), about(schema)]),
+        ),
     }
 }
 
@@ -102,9 +103,20 @@ fn parameters() -> String {
             one.about.into(),
         ]
     });
-    "\n`wmall chain council parameters` shows and changes their values.\n".to_string()
+    "\n`wmall chain council parameters` shows and changes their values. The fees and the sizes of blocks are \
+     [parameters of the chain itself](../configuration.md#chaintoml).\n"
+        .to_string()
         + &table(["parameter", "default", "range", "since protocol", "meaning"], rows)
 }
+
+const OWN_CODES: [[&str; 2]; 6] = [
+    ["`usage`", "An argument is missing or invalid. `--help` lists them."],
+    ["`bad_config`", "The configuration is missing or invalid. The error names the file and the setting."],
+    ["`local`", "A local file cannot be read or written."],
+    ["`invalid_file`", "An imported file has an invalid row or header."],
+    ["`invalid_draft`", "A draft would fail, or this key may not sign it."],
+    ["`refused`", "A validator rejected the request, or the token may not make it."],
+];
 
 fn errors() -> String {
     let of_store = variants(schemars::schema_for!(ErrorCode).as_value())
@@ -119,10 +131,11 @@ fn errors() -> String {
             one.hint.into(),
         ]
     });
+    let of_cli = table(["code", "meaning"], OWN_CODES.map(|row| row.map(String::from)));
     let of_store = table(["code", "meaning"], of_store);
     let of_ledger = table(["result", "name", "code", "cause", "what to try"], of_ledger);
     format!(
-        "\n## Store\n{of_store}\n## Ledger\n\nA receipt has the result. A JSON error has the `name` and the `code`.\n{of_ledger}"
+        "\n## Command line\n{of_cli}\n## Store\n{of_store}\n## Ledger\n\nA receipt has the result. A JSON error has the `name` and the `code`.\n{of_ledger}"
     )
 }
 

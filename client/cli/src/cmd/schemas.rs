@@ -189,6 +189,8 @@ fn of_chain(all: &mut Outputs) {
     all.add::<commands::Holdings>(&["chain account"]);
     all.add::<genesis::VerifiedGenesis>(&["chain genesis verify"]);
     all.add::<ValidatorsView>(&["chain seats"]);
+    all.add::<super::chain::allowance::AllowanceLeft>(&["chain allowance show"]);
+    all.add::<wmall_chain_runtime::recovery::Protection>(&["chain recovery show"]);
     all.add::<BlockView>(&["chain block"]);
     all.add::<Vec<IngestedFile>>(&["chain ingest"]);
     all.add::<Vec<history::Entry>>(&["chain history"]);

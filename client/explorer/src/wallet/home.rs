@@ -1,6 +1,7 @@
 //! The wallet's first page, and its response to an explorer's challenge.
 
 use wmall_chain_api::KeyFile;
+use wmall_chain_runtime::recovery::Protection;
 use wmall_pages::{Block, Document};
 
 use crate::cells::{self, account_path};
@@ -32,18 +33,29 @@ pub(super) async fn page(visit: &Visit<'_>, key: &KeyFile, has_phrase: bool) -> 
         .await?
         .into_iter()
         .chain([Block::Links(vec![("all_transactions", account_path(&account))])]);
-    let mut more = forms(&["sign_in_to_explorer"]);
+    let mut more = forms(&["sign_in_to_explorer", "name_guardians", "recover_account"]);
     more.extend(has_phrase.then(|| ("show_seed_phrase", "/keystore/phrase".into())));
     let address = [
         Block::text("Others send points to this address."),
         Block::Code("address", account.address()),
         Block::Links(more),
     ];
+    // A validator of an earlier release does not know the query.
+    let protection: Protection =
+        visit.query("recovery", serde_json::json!({ "protection": account })).await.unwrap_or_default();
+    let warning = [
+        Block::text("Someone has asked to replace your key. Object unless that was you."),
+        Block::Links(forms(&["keep_my_key"])),
+    ];
+    let warning = warning.into_iter().filter(|_| !protection.requests.is_empty());
     Ok(Document::new("Your points")
         .live()
         .section(
             "",
-            [Block::Figures(vec![("total_value", cells::point(balances.total))]), Block::Links(actions)],
+            warning.chain([
+                Block::Figures(vec![("total_value", cells::point(balances.total))]),
+                Block::Links(actions),
+            ]),
         )
         .section("Balances", balances.blocks)
         .section("Recent transactions", history)

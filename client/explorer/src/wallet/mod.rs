@@ -198,8 +198,9 @@ impl Server {
                     .await
             }
             (is_post, ["orders", id, "address"]) => {
-                let secret = self.address_secret.clone().unwrap_or_else(|| AddressSecret::of(key));
-                mall::address::page(visit, parsed(id)?, &secret, is_post).boxed().await.map(Reply::Page)
+                let secrets =
+                    Vec::from_iter(self.address_secret.iter().cloned().chain(AddressSecret::all_of(key)));
+                mall::address::page(visit, parsed(id)?, &secrets, is_post).boxed().await.map(Reply::Page)
             }
             (false, ["request"]) => request::page(visit, query).map(Reply::Page),
             (false, ["actions", id]) => self.actions.page(id).map(Reply::Page),

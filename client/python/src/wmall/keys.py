@@ -14,10 +14,11 @@ from .codec import derive
 from .errors import WmallError
 
 _KEY_HEAD = "wmall ed25519 secret key v1"
-_MAX_FILE = 4096
+_MAX_FILE = 65536
 
 
-def _read_secret(path: str | Path, head: str, *, private: bool) -> bytes:
+def _read_secret(path: str | Path, head: str, *, private: bool) -> tuple[bytes, str]:
+    """Returns the secret, and the text after it."""
     try:
         with open(path, "rb") as file:
             data, mode = file.read(_MAX_FILE), os.fstat(file.fileno()).st_mode
@@ -29,7 +30,7 @@ def _read_secret(path: str | Path, head: str, *, private: bool) -> bytes:
     match = re.match(rf"\s*{head}\s+([0-9a-fA-F]{{64}})(\s|$)", text)
     if not match:
         raise WmallError("bad_config", f"{path}: expected the line {head!r} and 64 hexadecimal digits")
-    return bytes.fromhex(match[1])
+    return bytes.fromhex(match[1]), text[match.end() :]
 
 
 class Key:
@@ -39,6 +40,8 @@ class Key:
         if len(seed) != 32:
             raise WmallError("usage", "a seed has 32 bytes")
         self._key = Ed25519PrivateKey.from_private_bytes(seed)
+        #: The keys that `wmall chain key rotate` replaced, newest first. They open older delivery addresses.
+        self.previous: list[Key] = []
         self.public: bytes = self._key.public_key().public_bytes_raw()
         self.address: str = show("wmall", derive("account", self.public))
 
@@ -56,13 +59,23 @@ class Key:
     @classmethod
     def load(cls, path: str | Path) -> "Key":
         """Reads a key file. Rejects a file that other users can access."""
-        return cls(_read_secret(path, _KEY_HEAD, private=True))
+        seed, rest = _read_secret(path, _KEY_HEAD, private=True)
+        key = cls(seed)
+        fields = [words for words in map(str.split, rest.splitlines()) if len(words) == 2]
+        try:
+            key.previous = [cls(bytes.fromhex(value)) for name, value in fields if name == "previous"]
+        except ValueError as error:
+            raise WmallError("bad_config", f"{path}: a previous key is damaged") from error
+        return key.for_account(next((value for name, value in fields if name == "account"), key.address))
 
     def save(self, path: str | Path) -> None:
         """Writes the key to a new file with mode 0600. Fails if the file exists."""
         try:
             with open(path, "x", newline="", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
                 file.write(f"{_KEY_HEAD}\n{self._key.private_bytes_raw().hex()}\n")
+                if parse_account(self.address) != derive("account", self.public):
+                    file.write(f"account {self.address}\n")
+                file.writelines(f"previous {key._key.private_bytes_raw().hex()}\n" for key in self.previous)
                 file.flush()
                 os.fsync(file.fileno())
             if os.name == "posix":
@@ -81,7 +94,7 @@ class Key:
 
     def member_secret(self) -> "MemberSecret":
         """Returns the member secret of the merchant that has this key."""
-        return MemberSecret(derive("member secret", self._key.private_bytes_raw()))
+        return MemberSecret(derive("member secret", [self, *self.previous][-1]._key.private_bytes_raw()))
 
     def address_secret(self) -> bytes:
         """Returns the secret that opens the delivery addresses of the shop that this key has opened."""
@@ -98,7 +111,7 @@ class MemberSecret:
     @classmethod
     def load(cls, path: str | Path) -> "MemberSecret":
         """Reads a file that `wmall points secret` wrote."""
-        return cls(_read_secret(path, "wmall member secret 1", private=False))
+        return cls(_read_secret(path, "wmall member secret 1", private=False)[0])
 
     def member(self, number: str) -> bytes:
         """Returns what the chain sees of a member number."""

@@ -8,3 +8,4 @@ pub mod keys;
 pub mod members;
 pub mod payments;
 pub mod records;
+pub mod recovery;

@@ -128,6 +128,10 @@ pub enum Step {
     Close,
     /// The buyer gives 1 to 5 stars to the product of a SKU in a closed order.
     Rate { sku: String, stars: u8 },
+    /// The shop refunds everything that the buyer has kept, in any open state. `restock` applies to shipped goods.
+    RefundAll { restock: bool },
+    /// The buyer keeps the goods of a return that is announced or disputed.
+    WithdrawReturn,
 }
 
 /// What is auctioned.
@@ -222,6 +226,10 @@ pub(crate) enum Due {
     Order(u64),
     /// The start or the end of an auction's period. The value is the auction's position.
     Auction(u128),
+    /// Removes a finished order from the state.
+    Prune(u64),
+    /// Schedules the pruning of the orders that finished before protocol 4, from this number on.
+    Migrate(u64),
 }
 
 fn first_few(items: impl ExactSizeIterator<Item: Into<Part>>) -> Part {
@@ -248,7 +256,9 @@ fn describe_step(order: u64, step: &Step) -> Description {
         Step::Return { lines, .. } => {
             say!("[Return|Returned] {goods} of order {order}", goods = goods(lines), order)
         }
-        Step::Refund { .. } => say!("[Refund|Refunded] the return of order {order}", order),
+        Step::Refund { .. } => {
+            say!("[Refund|Refunded] the returned or disputed goods of order {order}", order)
+        }
         Step::Dispute { .. } => say!("[Dispute|Disputed] order {order}", order),
         Step::Rule { refund, penalty, .. } => say!(
             "[Close|Closed] order {order} with a refund of {refund} and a penalty of {penalty}",
@@ -260,13 +270,18 @@ fn describe_step(order: u64, step: &Step) -> Description {
         Step::Rate { sku, stars } => {
             say!("[Give|Gave] {stars} of 5 stars to {sku} of order {order}", stars, sku, order)
         }
+        Step::RefundAll { .. } => say!("[Refund|Refunded] all of order {order}", order),
+        Step::WithdrawReturn => say!("[Withdraw|Withdrew] the return of order {order}", order),
     }
 }
 
 impl Action for Act {
     fn describe(&self, _: Option<&Receipt>) -> Description {
         match self {
-            Self::Open(_) => say!("[Open|Opened] the shop on these terms"),
+            Self::Open(terms) => say!("[Open|Opened] the shop")
+                .note("referral", Part::Share(terms.referral_bps))
+                .note("earn", message!("{units} units of points per POINT", units = terms.earn))
+                .note("addresses", &terms.address_bucket),
             Self::Close => say!("[Close|Closed] the shop"),
             Self::Unstake => say!("[Withdraw|Withdrew] the shop's stake"),
             Self::List { merchant, products } => match &products[..] {
@@ -355,5 +370,17 @@ impl Action for Act {
         // A step that closes an order also pays its referrer, who must not learn the buyer.
         matches!(self, Self::Update { .. })
             .then_some(Visibility { audience: Audience::Auditors, is_batch: true })
+    }
+
+    fn since(&self) -> u16 {
+        if matches!(self, Self::Update { step: Step::RefundAll { .. } | Step::WithdrawReturn, .. }) {
+            4
+        } else {
+            0
+        }
+    }
+
+    fn is_exit(&self) -> bool {
+        matches!(self, Self::Unstake)
     }
 }

@@ -127,7 +127,7 @@ fn list_one(context: &mut Context<'_, '_>, merchant: &Member, listing: Listing) 
                 .into());
         };
         let mut stock = known.map_or(Stock::default(), |item| item.stock);
-        on_hand.inspect(|units| stock.count(*units));
+        on_hand.inspect(|units| stock.count(context, &key, *units));
         let item =
             Item { product: product.id, name, is_listed: true, price, limit, return_days, category, stock };
         context.put(&ITEMS, &key, &item);
@@ -168,8 +168,9 @@ pub(super) fn change_stock(
             let short = || Error::OutOfStock { sku: key.1.clone(), available, needed: units };
             item.stock.set_available(available.checked_sub(units.into()).ok_or_else(short)?)
         }
-        StockChange::Set(units) => item.stock.count(units),
+        StockChange::Set(units) => item.stock.count(context, key, units),
     }
+    item.stock.cover_missing(context, key);
     context.put(&ITEMS, key, &item);
     Ok(())
 }

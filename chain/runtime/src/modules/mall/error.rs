@@ -12,7 +12,7 @@ errors! {
         "the merchant can run `wmall mall open`";
     NotForSale = 1702, "not_for_sale",
         "the shop does not sell this product or variant",
-        "`wmall mall product` lists a product's SKUs";
+        "`wmall mall product` lists a product's SKUs; a merchant adds them with `wmall mall open` and `import`";
     OutOfStock = 1703, "out_of_stock" as "out_of_stock",
         "too few units are in stock",
         "`wmall mall product` shows the current stock and prices",
@@ -25,7 +25,7 @@ errors! {
         "the price is higher, or the return period shorter, than the transaction allows",
         "`wmall mall product` shows the current stock and prices";
     UnknownOrder = 1706, "unknown_order",
-        "there is no order with this number",
+        "there is no order with this number, or it was pruned (mall.retention_s)",
         "`wmall order ls` lists the orders";
     NotParty = 1707, "not_party",
         "the sender may not take this step for this order",

@@ -33,11 +33,21 @@ pub(super) fn shift(from: &mut u64, to: &mut u64, units: u32) {
 }
 
 impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
-    pub(super) fn load(context: &'c mut Context<'a, 'b>, id: u64) -> Outcome<Self> {
+    pub(super) fn load(
+        context: &'c mut Context<'a, 'b>,
+        id: u64,
+        authorize: impl FnOnce(&mut Self) -> Outcome,
+    ) -> Outcome<Self> {
         let at = Position(id.into());
-        let (order, lines) =
-            context.get(&ORDERS, &at).zip(context.get(&LINES, &at)).ok_or(Error::UnknownOrder)?;
-        Ok(Self { merchant: members::member(context, &order.merchant)?, context, order, lines })
+        let order = context.get(&ORDERS, &at);
+        // The lines can be large, so from protocol 4 on they are read only after the authorisation.
+        let early = if context.protocol() < 4 { context.get(&LINES, &at) } else { None };
+        let order = order.ok_or(Error::UnknownOrder)?;
+        let mut this =
+            Self { merchant: members::member(context, &order.merchant)?, context, order, lines: Vec::new() };
+        authorize(&mut this)?;
+        this.lines = early.or_else(|| this.context.get(&LINES, &at)).unwrap_or_default();
+        Ok(this)
     }
 
     pub(super) fn save(self) {
@@ -63,7 +73,10 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
             Some(at_ms) => {
                 order.timer = context.schedule_cancellable(Time(at_ms), encode(&Due::Order(order.id))).0
             }
-            None => context.delete(&OPEN, &of_shop(merchant.id, order.id)),
+            None => {
+                context.delete(&OPEN, &of_shop(merchant.id, order.id));
+                super::prune::schedule(context, order.id);
+            }
         }
         (order.state, order.deadline_ms) = (state, deadline_ms);
         order.history.push(Change { state, at_ms: context.time.0, note });
@@ -88,6 +101,7 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
             let key = (self.order.merchant, line.sku.clone());
             if let Some(mut item) = self.context.get(&ITEMS, &key) {
                 change(&mut item.stock, units(line));
+                item.stock.cover_missing(self.context, &key);
                 self.context.put(&ITEMS, &key, &item);
             }
         }

@@ -11,6 +11,7 @@ mod invariants;
 mod order;
 mod parameters;
 mod place;
+mod prune;
 mod query;
 mod reports;
 mod rules;
@@ -92,6 +93,11 @@ impl Module for Mall {
     fn run_due(due: Self::Due, context: &mut Context<'_, '_>) -> Outcome {
         match due {
             Due::Order(order) => steps::expire(context, order),
+            Due::Prune(order) => prune::remove(context, order),
+            Due::Migrate(from) => {
+                prune::migrate(context, from);
+                Ok(())
+            }
             Due::Auction(at) => ads::advance(context, at),
         }
     }
@@ -111,5 +117,23 @@ impl Module for Mall {
     fn describe_event(event: Event) -> Option<Message> {
         let Event::Order { order, state } = event;
         Some(message!("Order {order} is {state}", order, state = Part::term(state)))
+    }
+
+    fn migration(from: u16) -> Option<Vec<u8>> {
+        (from < 4).then(|| encode(&Due::Migrate(0)))
+    }
+
+    fn serve(caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
+        shops::replace_key(context, &crate::keys::KeyReplaced::received(caller, request)?);
+        Ok(())
+    }
+
+    fn late_disputes(state: Reader<'_>, now_ms: u64) -> Read<usize> {
+        let soon_ms = now_ms.saturating_add(state.value(&parameters::ARBITRATION)?.saturating_mul(500));
+        let mut deadlines = Vec::new();
+        for (at, _) in state.scan(&order::DISPUTED, 0..=u128::MAX, PAGE)? {
+            deadlines.extend(state.get(&ORDERS, &at)?.and_then(|order| order.deadline_ms));
+        }
+        Ok(deadlines.into_iter().filter(|at_ms| *at_ms < soon_ms).count())
     }
 }

@@ -83,3 +83,11 @@ pub(super) fn penalise(context: &mut Context<'_, '_>, merchant: &AccountId, unit
     context.put(&SHOPS, merchant, &Shop { stake: shop.stake.saturating_sub(units), ..shop });
     pay_income(context, &pot, None, units)
 }
+
+/// Gives a shop its new address key. Without one, a shop that takes addresses closes until it opens again.
+pub(super) fn replace_key(context: &mut Context<'_, '_>, notice: &crate::keys::KeyReplaced) {
+    let Ok(mut shop) = load(context, &notice.account) else { return };
+    shop.terms.address_key = notice.address_key.unwrap_or_default();
+    shop.is_open &= notice.address_key.is_some() || shop.terms.address_bucket.is_empty();
+    context.put(&SHOPS, &notice.account, &shop);
+}

@@ -8,6 +8,8 @@ pub const SHOPS: Table<AccountId, Shop> = Table::new(MALL_MODULE, "shops");
 pub const PRODUCTS: Table<Position, Product> = Table::new(MALL_MODULE, "products");
 /// The variants, by merchant and SKU. A delisted variant stays, because open orders can change its stock.
 pub(super) const ITEMS: Table<(AccountId, String), Item> = Table::new(MALL_MODULE, "items");
+/// The reserved units of a variant that its last count did not find. Needs protocol 4.
+const MISSING: Table<(AccountId, String), u64> = Table::new(MALL_MODULE, "missing");
 /// The id of each product, by merchant and code.
 pub(super) const CODES: Table<(AccountId, String), u32> = Table::new(MALL_MODULE, "codes");
 /// Each shop's products, by member id and product id.
@@ -144,8 +146,21 @@ impl Stock {
     }
 
     /// Records a count in the warehouse. Reserved units stay reserved, even if the count is lower.
-    pub(super) fn count(&mut self, on_hand: u32) {
+    pub(super) fn count(&mut self, context: &mut Context<'_, '_>, key: &(AccountId, String), on_hand: u32) {
         self.set_available(u64::from(on_hand).saturating_sub(self.reserved));
+        if context.protocol() >= 4 {
+            set_missing(context, key, self.reserved.saturating_sub(on_hand.into()));
+        }
+    }
+
+    /// Uses the units that have become available for the reservations that lack theirs.
+    pub(super) fn cover_missing(&mut self, context: &mut Context<'_, '_>, key: &(AccountId, String)) {
+        if context.protocol() >= 4
+            && let Some(missing) = context.get(&MISSING, key)
+        {
+            set_missing(context, key, missing.saturating_sub(self.available).min(self.reserved));
+            self.set_available(self.available.saturating_sub(missing));
+        }
     }
 }
 
@@ -161,4 +176,8 @@ pub(super) struct Item {
     /// The search term of the product's category.
     pub(super) category: u64,
     pub(super) stock: Stock,
+}
+
+fn set_missing(context: &mut Context<'_, '_>, key: &(AccountId, String), units: u64) {
+    if units == 0 { context.delete(&MISSING, key) } else { context.put(&MISSING, key, &units) }
 }

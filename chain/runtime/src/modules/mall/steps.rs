@@ -31,10 +31,13 @@ impl Step {
     pub fn party(&self, state: OrderState) -> Option<Party> {
         match (self, state) {
             (Self::Accept, Placed)
+            | (Self::Refund { .. }, Disputed)
+            | (Self::RefundAll { .. }, Placed | Accepted | Shipped | Received | Returning | Disputed)
             | (Self::Reject { .. }, Placed | Accepted)
             | (Self::Ship { .. }, Accepted)
             | (Self::Refund { .. } | Self::Dispute { .. }, Returning) => Some(Party::Merchant),
             (Self::Cancel, Placed)
+            | (Self::WithdrawReturn, Returning | Disputed)
             | (Self::Receive, Shipped)
             | (Self::Return { .. }, Received)
             | (Self::Dispute { .. }, Shipped | Received)
@@ -62,10 +65,10 @@ fn next_steps(state: OrderState) -> &'static str {
     match state {
         Placed => "it can only be accepted, rejected or cancelled",
         Accepted => "it can only be shipped or rejected",
-        Shipped => "it can only be received, disputed or closed",
-        Received => "it can only be returned, disputed or closed",
-        Returning => "it can only be refunded, disputed or closed",
-        Disputed => "it can only be ruled on or closed",
+        Shipped => "it can only be received, disputed, closed or refunded in full",
+        Received => "it can only be returned, disputed, closed or refunded in full",
+        Returning => "it can only be refunded, disputed or closed, or its return withdrawn",
+        Disputed => "it can only be ruled on, refunded or closed",
         Closed => "it can only be rated",
         _ => "it allows no further step",
     }
@@ -86,7 +89,9 @@ impl Escrow<'_, '_, '_> {
         if !(sender == order.buyer || is_arbiter || is_staff(Right::Till) || is_staff(Right::Finance)) {
             return Err(Error::NotParty.into());
         }
-        let Some(party) = step.party(order.state) else {
+        let is_refund = matches!(step, Step::Refund { .. } | Step::RefundAll { .. });
+        let is_known = context.protocol() >= 4 || !is_refund || order.state == Returning;
+        let Some(party) = step.party(order.state).filter(|_| is_known) else {
             return Err(context.reject(
                 Error::WrongState.into(),
                 format!("order {} is {state}, so {}", order.id, next_steps(order.state)),
@@ -96,7 +101,7 @@ impl Escrow<'_, '_, '_> {
         let acts_for_shop = |right| sender != order.buyer && is_staff(right);
         let (may, who) = match party {
             Party::Buyer => (sender == order.buyer, "its buyer"),
-            Party::Merchant if order.state == Returning => {
+            Party::Merchant if is_refund || order.state == Returning => {
                 (acts_for_shop(Right::Finance), "its merchant or the merchant's finance staff")
             }
             Party::Merchant => (acts_for_shop(Right::Till), "its merchant or the merchant's till staff"),
@@ -180,14 +185,17 @@ impl Escrow<'_, '_, '_> {
 }
 
 pub(super) fn take(context: &mut Context<'_, '_>, order: u64, step: Step) -> Outcome {
-    let mut escrow = Escrow::load(context, order)?;
+    let mut escrow = Escrow::load(context, order, |escrow| escrow.authorize(&step))?;
     let note = step.note().to_string();
-    escrow.authorize(&step)?;
     let is_optional = !matches!(step, Step::Dispute { .. } | Step::Rule { .. });
     let rule = "a reason or a tracking number has 1 to 256 bytes, on one line";
     require(escrow.context, is_optional && note.is_empty() || is_text(&note, MAX_MEMO), rule)?;
+    let has_return = escrow.lines.iter().any(|line| line.returning > 0);
     match step {
-        Step::Accept => escrow.wait(Accepted, &SHIP, note),
+        Step::Accept => {
+            escrow.context.appoint(escrow.order.buyer);
+            escrow.wait(Accepted, &SHIP, note);
+        }
         Step::Reject { .. } => escrow.abandon(OrderState::Rejected, note)?,
         Step::Cancel => escrow.abandon(OrderState::Cancelled, note)?,
         Step::Ship { .. } => {
@@ -202,7 +210,20 @@ pub(super) fn take(context: &mut Context<'_, '_>, order: u64, step: Step) -> Out
             escrow.announce_return(lines)?;
             escrow.wait(Returning, &REFUND, note);
         }
-        Step::Refund { restock } => {
+        Step::WithdrawReturn if !has_return => {
+            return Err(escrow.context.reject(Error::WrongState.into(), "the order has no open return"));
+        }
+        Step::WithdrawReturn => {
+            escrow.lines.iter_mut().for_each(|line| line.returning = 0);
+            escrow.receive();
+        }
+        Step::RefundAll { .. } if escrow.order.awaits_shipping() => {
+            escrow.abandon(OrderState::Rejected, note)?
+        }
+        Step::Refund { restock } | Step::RefundAll { restock } => {
+            if matches!(step, Step::RefundAll { .. }) || escrow.order.state == Disputed && !has_return {
+                escrow.lines.iter_mut().for_each(|line| line.returning = line.kept());
+            }
             let value =
                 escrow.lines.iter().map(|line| line.value(line.returning)).fold(0, u64::saturating_add);
             members::spend(escrow.context, &escrow.order.merchant, value)?;
@@ -227,7 +248,7 @@ pub(super) fn take(context: &mut Context<'_, '_>, order: u64, step: Step) -> Out
 
 /// Applies the default outcome of an order's state.
 pub(super) fn expire(context: &mut Context<'_, '_>, order: u64) -> Outcome {
-    let mut escrow = Escrow::load(context, order)?;
+    let mut escrow = Escrow::load(context, order, |_| Ok(()))?;
     match escrow.order.state {
         Placed | Accepted => escrow.abandon(OrderState::Expired, String::new())?,
         Shipped => escrow.receive(),

@@ -6,6 +6,7 @@ mod income;
 mod mall;
 mod model;
 mod parameters;
+mod protocol_4;
 mod trading;
 
 use wmall_rbft::{Ed25519Signer, Signer};

@@ -170,6 +170,7 @@ fn another_module_cannot_reclaim_issue_or_post() {
         Intruder(|context| _ = crate::members::spend(context, &account(TEA), 1)),
         Intruder(|context| {
             let posting = crate::settlement::Posting {
+                points: 0,
                 merchant: account(TEA),
                 kind: LineKind::PointsSold,
                 units: 1,

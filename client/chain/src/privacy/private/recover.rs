@@ -71,7 +71,8 @@ impl PrivateRecords<'_> {
             let Some(opened) = if_readable(opened)? else { continue };
             let found = authors
                 .iter()
-                .filter_map(|author| self.commitment(author, &opened))
+                .flat_map(|author| self.commitments(author, &opened.plain))
+                .map(|(_, id)| id)
                 .find(|id| missing.remove(id));
             if let Some(id) = found {
                 outcome = outcome

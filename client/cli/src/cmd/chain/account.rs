@@ -22,7 +22,14 @@ pub(crate) enum AccountOf {
 }
 
 pub(crate) fn load(file: &Path) -> Outcome<KeyFile> {
-    KeyFile::load(file).map_err(|e| Failure::local("cannot load the key file", &e))
+    KeyFile::load(file).map_err(|e| {
+        let failure = Failure::local("cannot load the key file", &e);
+        if file.exists() {
+            failure
+        } else {
+            failure.hint("check the path; `wmall chain key new FILE` creates a key")
+        }
+    })
 }
 
 /// Returns the account's id, loading its key file if necessary.

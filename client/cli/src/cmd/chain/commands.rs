@@ -68,7 +68,8 @@ pub(crate) enum ChainCommand {
     /// Transfer an asset to another account.
     ///
     /// By default, returns once the transfer is final and its proof has been verified.
-    #[command(after_help = "wmall chain transfer --key alice.key $ACCOUNT 100")]
+    #[command(after_help = "wmall chain transfer --key alice.key $ACCOUNT --asset POINT --amount 2.50")]
+    #[command(override_usage = "wmall chain transfer [OPTIONS] --key <FILE> <TO> <UNITS|--amount <AMOUNT>>")]
     Transfer(TransferArgs),
     /// Reserve an amount for a payee, who can then capture or void it.
     #[command(subcommand)]
@@ -203,6 +204,20 @@ pub(crate) enum ChainCommand {
     /// Assemble the genesis of a new chain whose members each keep their own keys.
     #[command(subcommand)]
     Genesis(GenesisCommand),
+    /// Replace a lost key through guardians or the council.
+    #[command(subcommand)]
+    Recovery(super::recovery::RecoveryCommand),
+    /// Let accounts without a permit use a restricted chain.
+    #[command(subcommand)]
+    Allowance(super::allowance::AllowanceCommand),
+    /// Cancel your scheduled transfer before it is due.
+    #[command(after_help = "wmall chain cancel $TX --key alice.key")]
+    Cancel {
+        /// Id of the transaction that scheduled it.
+        id: Hex,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
 }
 
 impl Context {
@@ -220,7 +235,7 @@ impl Context {
 
 pub(crate) async fn run(context: &Context, command: ChainCommand) -> Outcome {
     match command {
-        ChainCommand::Key(command) => return key::key(context, command),
+        ChainCommand::Key(command) => return key::key(context, command).await,
         ChainCommand::Token(args) => return token::create(context, args),
         ChainCommand::Init(args) => return init::init(context, args, None).await,
         ChainCommand::Genesis(command) => return genesis(context, command),
@@ -235,6 +250,9 @@ pub(crate) async fn run(context: &Context, command: ChainCommand) -> Outcome {
         }
         ChainCommand::Audit { from, to, trust } => export::audit(context, &chain, from, to, trust).await,
         ChainCommand::Export { height, dir } => export::export(&chain, height, &dir).await,
+        ChainCommand::Recovery(command) => super::recovery::run(context, &chain, command).await,
+        ChainCommand::Allowance(command) => super::allowance::run(context, &chain, command).await,
+        ChainCommand::Cancel { id, execute } => payment::cancel(context, &chain, id, &execute).await,
         ChainCommand::Status => status::status(context, &chain).await,
         ChainCommand::Seats => seats(context, &chain).await,
         ChainCommand::Transfer(args) => payment::transfer(context, &chain, args).await,

@@ -65,7 +65,10 @@ pub(crate) fn read_draft(chain: &ChainClient, file: &Path) -> Outcome<Transactio
     let found = decode::<Transaction>(&read(file)?)
         .ok()
         .filter(|found| found.unsigned.chain == chain.genesis().id().0.0);
-    found.ok_or_else(|| Failure::usage(format!("{} is not a draft for this chain", file.display())))
+    found.ok_or_else(|| {
+        Failure::usage(format!("{} is not a draft for this chain", file.display()))
+            .hint("write one with --draft, or for a decision with --out")
+    })
 }
 
 /// Says who adds a draft's missing signatures, and how.

@@ -161,6 +161,17 @@ pub(crate) async fn audit(
     }
     let shown = Shown::new("blocks", (to - from).saturating_add(1), false, context.quiet);
     let audited = chain.audit(from..=to, trusted.as_ref(), &shown.callback()).await?;
+    match chain.broken_invariant().await {
+        Ok(None) => context.confirm("a validator reports that the invariants of all modules hold"),
+        Ok(Some(broken)) => {
+            return Err(Failure::check(
+                "corrupt",
+                format!("the blocks are verified, but the books are wrong: {broken}"),
+            )
+            .hint("audit another validator, and report this to the council"));
+        }
+        Err(why) => eprintln!("warning: the modules' invariants were not checked: {why}"),
+    }
     context.format.print(&audited, |sum| {
         format!("{} blocks with {} transactions, all verified", sum.blocks, sum.transactions)
     })

@@ -83,10 +83,23 @@ async fn list(context: &Context, chain: &ChainClient, account: Option<Hex>) -> O
     let mut listing = Listing::new(context.format, &["hold", "amount", "payer", "payee", "expires"]);
     let mut from = 0u64;
     loop {
-        let page = chain.query("payments", json!({ "holds": { "from": from.to_string() } })).await?;
-        let mut page: Vec<Listed> = serde_json::from_value(page)
-            .map_err(|error| Failure::local("cannot read the validator's list of holds", &error))?;
-        let next = page.last().and_then(|last| last.id.checked_add(1));
+        let Page { holds: mut page, next } = match chain
+            .query_as::<Vec<Listed>>("payments", json!({ "holds": { "from": from.to_string() } }))
+            .await
+        {
+            // Only an auditor's token sees all holds.
+            Err(wmall_client::ChainError::Refused(_)) if account.is_some() => {
+                chain
+                    .query_as(
+                        "payments",
+                        json!({ "holds_of": { "account": account, "from": from.to_string() } }),
+                    )
+                    .await?
+            }
+            all => {
+                all.map(|holds| Page { next: holds.last().and_then(|last| last.id.checked_add(1)), holds })?
+            }
+        };
         page.retain(|hold| account.is_none_or(|account| [hold.payer, hold.payee].contains(&account)));
         let labels = Labels::of(chain, Vec::from_iter(page.iter().map(|hold| AssetId(hold.asset)))).await;
         listing.page(&page, |hold| {
@@ -150,4 +163,10 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: HoldCom
             })
         }
     }
+}
+
+#[derive(serde::Deserialize)]
+struct Page {
+    holds: Vec<Listed>,
+    next: Option<u64>,
 }

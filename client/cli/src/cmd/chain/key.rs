@@ -3,6 +3,7 @@
 use wmall_chain_api::SealError;
 
 use super::account::load;
+use super::transaction::ExecuteArgs;
 use crate::cmd::prelude::*;
 
 #[derive(Debug, Subcommand)]
@@ -11,6 +12,9 @@ pub(crate) enum KeyCommand {
     New {
         /// Key file to create.
         file: PathBuf,
+        /// The existing account that the key will sign for, once its guardians or the council have agreed.
+        #[arg(long)]
+        account: Option<AccountId>,
     },
     /// Print the public key and the account's address of a key file.
     Show {
@@ -37,6 +41,15 @@ pub(crate) enum KeyCommand {
         #[command(flatten)]
         passphrase: PassphraseArgs,
     },
+    /// Replace an account's key. Its address, funds and roles stay, and the new file opens what the old one did.
+    #[command(after_help = "wmall chain key rotate --key alice.key -O alice-2.key")]
+    Rotate {
+        /// File to create for the new key.
+        #[arg(short = 'O', long, value_name = "FILE")]
+        out: PathBuf,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
 }
 
 #[derive(Debug, Args)]
@@ -58,10 +71,12 @@ pub(crate) struct Shown {
     address: String,
 }
 
-pub(crate) fn key(context: &Context, command: KeyCommand) -> Outcome {
+pub(crate) async fn key(context: &Context, command: KeyCommand) -> Outcome {
     let key = match command {
-        KeyCommand::New { file } => {
+        KeyCommand::Rotate { out, execute } => return super::recovery::rotate(context, &out, &execute).await,
+        KeyCommand::New { file, account } => {
             let key = KeyFile::generate().map_err(|e| Failure::local("cannot generate a key", &e))?;
+            let key = key.for_account(account.unwrap_or(key.account()));
             key.save(&file).map_err(|e| Failure::local("cannot write the key file", &e))?;
             context.confirm(format!("created {}", file.display()));
             key

@@ -1,6 +1,7 @@
 //! `wmall chain`: accounts, transactions, blocks and governance.
 
 pub(crate) mod account;
+pub(crate) mod allowance;
 pub(crate) mod amount;
 pub(crate) mod asset;
 pub(crate) mod commands;
@@ -15,6 +16,7 @@ pub(crate) mod key;
 pub(crate) mod payment;
 pub(crate) mod prelude;
 pub(crate) mod receipt;
+mod recovery;
 pub(crate) mod status;
 mod token;
 pub(crate) mod transaction;

@@ -2,11 +2,9 @@
 
 use wmall_chain_runtime::assets;
 use wmall_chain_runtime::payments::{Act, Note, REFERENCE_USED};
-use wmall_chain_runtime::points::ENTRIES;
 
 use super::account::Recipient;
 use super::amount::{AmountArgs, AssetOf};
-use super::receipt;
 use super::transaction::{self, ExecuteArgs};
 use crate::cmd::prelude::*;
 
@@ -106,11 +104,33 @@ pub(crate) async fn look_up(
             "it is safe to send the payment with this reference, also if an earlier attempt is still pending",
         )
     };
-    let of_till = async || chain.table_entry(&ENTRIES, &(sender, reference.into())).await;
+    let of_till = async || match chain.points(&sender).await {
+        Err(wmall_client::ChainError::NotFound(_)) => Ok(None),
+        _ => chain.till_entry(&sender, reference).await,
+    };
     let (id, height) = match chain.reference(&sender, reference).await? {
         Some(first) => (first.transaction, first.height),
         None => of_till().await?.map(|first| (first.transaction, first.height)).ok_or_else(unused)?,
     };
-    let (proof, transaction) = chain.receipt_in_block(id.into(), height).await?;
-    receipt::print(context, chain, &proof, transaction.as_ref().map(|found| &found.unsigned), false).await
+    transaction::print_first_use(context, chain, id.into(), height, false).await
+}
+
+/// Runs `chain cancel`.
+pub(crate) async fn cancel(context: &Context, chain: &ChainClient, id: Hex, args: &ExecuteArgs) -> Outcome {
+    use wmall_chain_runtime::assets::Act::{self, Cancel, Schedule};
+    let sent = chain.transaction_status(id).await?.transaction;
+    let Some(Schedule { at_ms, .. }) = sent.and_then(|sent| Act::of(&sent.unsigned.body)) else {
+        return Err(Failure::check(
+            "not_found",
+            format!("transaction {id} is not a final scheduled transfer"),
+        )
+        .hint("`wmall chain history` lists your transactions"));
+    };
+    transaction::execute(
+        context,
+        chain,
+        Cancel { transaction: wmall_ledger::TransactionId(id.0), at_ms }.body(),
+        args,
+    )
+    .await
 }

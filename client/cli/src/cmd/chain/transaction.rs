@@ -212,8 +212,27 @@ pub(crate) async fn repeated(context: &Context, chain: &ChainClient, first: &Ref
     context.confirm(
         "note: the reference was used before; this is the first result, and the amount was not paid again",
     );
-    let (proof, transaction) = chain.receipt_in_block(first.transaction.into(), first.height).await?;
-    receipt::print(context, chain, &proof, transaction.as_ref().map(|found| &found.unsigned), true).await
+    print_first_use(context, chain, first.transaction.into(), first.height, true).await
+}
+
+/// Prints the receipt of a transaction that the state names. A successor chain has no receipts of its predecessor.
+pub(crate) async fn print_first_use(
+    context: &Context,
+    chain: &ChainClient,
+    id: Hex,
+    height: u64,
+    is_repeat: bool,
+) -> Outcome {
+    let is_inherited = chain.genesis().predecessor.is_some()
+        && chain.transaction_status(id).await?.state == TransactionState::Unknown;
+    if is_inherited {
+        let done = Ordered { id, height, stage: Stage::Final, state: TransactionState::Final };
+        return context
+            .format
+            .print(&done, |_| format!("{id} succeeded in block {height} of this chain or a predecessor"));
+    }
+    let (proof, transaction) = chain.receipt_in_block(id, height).await?;
+    receipt::print(context, chain, &proof, transaction.as_ref().map(|found| &found.unsigned), is_repeat).await
 }
 
 /// Runs `chain tx`. Fails if the transaction failed, was dropped, has expired or is unknown. With `save`, also

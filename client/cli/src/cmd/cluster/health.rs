@@ -39,8 +39,8 @@ pub(crate) enum HealthCommand {
 pub(crate) async fn run(context: &Context, command: Option<HealthCommand>) -> Result<(), Failure> {
     if command.is_none() && context.client_config()?.metadata.is_empty() {
         context.confirm("note: the configuration lists no metadata nodes, so only the chain is checked");
-        let (answers, network) = tokio::join!(validator_statuses(context), chain_network(context));
-        return report(context, &[chain_health(&answers?), network.findings(&CHAIN_NETWORK)].concat());
+        let (answers, of_chain) = tokio::join!(validator_statuses(context), chain_findings(context));
+        return report(context, &[chain_health(&answers?), of_chain].concat());
     }
     let store = context.connect().await?;
     let mute = match command {
@@ -56,7 +56,7 @@ pub(crate) async fn run(context: &Context, command: Option<HealthCommand>) -> Re
         return Ok(());
     }
     let status = store.status().await?;
-    let (answers, of_chain) = tokio::join!(validator_statuses(context), chain_network(context));
+    let (answers, of_chain) = tokio::join!(validator_statuses(context), chain_findings(context));
     let answers = answers?;
     let of_store = store_network(&store, &status).await?;
     let gateways = if status.feature_level >= GATEWAYS { store.gateways().await? } else { Vec::new() };
@@ -68,7 +68,7 @@ pub(crate) async fn run(context: &Context, command: Option<HealthCommand>) -> Re
             access_health(is_access_held),
             chain_health(&answers),
             of_store.findings(&STORE_NETWORK),
-            of_chain.findings(&CHAIN_NETWORK),
+            of_chain,
         ]
         .concat(),
     );
@@ -152,4 +152,11 @@ fn describe(findings: &[Finding]) -> String {
     };
     let row = |f: &Finding| vec![severity(f).into(), f.code.into(), f.what.clone(), f.advice.into()];
     table(&["", "code", "what", "try"], findings.iter().map(row))
+}
+
+/// Returns the findings about the validators' links and the ledger's backlog.
+async fn chain_findings(context: &Context) -> Vec<Finding> {
+    let Ok(chain) = context.chain() else { return Vec::new() };
+    let (links, backlog) = tokio::join!(chain.links(), chain.backlog_findings());
+    [links.status().findings(&CHAIN_NETWORK), backlog].concat()
 }

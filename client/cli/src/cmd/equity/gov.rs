@@ -124,6 +124,14 @@ pub(crate) enum GovCommand {
         #[command(flatten)]
         out: DecisionFile,
     },
+    /// Draft a measure that cancels a passed proposal. It applies as soon as two thirds of the seats agree.
+    #[command(after_help = "wmall gov cancel 7 --out measure")]
+    Cancel {
+        /// Number of the proposal.
+        proposal: u64,
+        #[command(flatten)]
+        out: DecisionFile,
+    },
 }
 
 fn describe(association: &Association) -> String {
@@ -193,6 +201,9 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: GovComm
         GovCommand::Power { member } => return power(context, chain, &member).await,
         GovCommand::Proposals { id: None } => return proposals::list(context, chain).await,
         GovCommand::Proposals { id: Some(id) } => return proposals::show(context, chain, id).await,
+        GovCommand::Cancel { proposal, out } => {
+            return propose(context, chain, Act::Cancel { proposal }.body(), &out).await;
+        }
         GovCommand::HandOver { out } => return propose(context, chain, Act::HandOver.body(), &out).await,
         GovCommand::Group { member, group, out } => {
             let act = Act::SetGroup {

@@ -36,6 +36,8 @@ pub(crate) struct Shown {
     proposal: Proposal,
     /// Each measure's module, action and summary.
     actions: Vec<Value>,
+    /// Why the proposal was not executed although it passed.
+    failure: Option<String>,
 }
 
 impl MotionArgs {
@@ -80,7 +82,8 @@ pub(super) async fn show(context: &Context, chain: &ChainClient, id: u64) -> Out
         let (_, summary) = examine(chain, &Transaction { unsigned, signatures: Vec::new() }).await?;
         actions.push(json!({ "module": module, "action": action, "summary": summary }));
     }
-    context.format.print(&Shown { actions, proposal }, |Shown { proposal, actions }| {
+    let failure = chain.proposal_failure(id).await?.map(wmall_chain_runtime::explain);
+    context.format.print(&Shown { actions, proposal, failure }, |Shown { proposal, actions, failure }| {
         let head = [
             ("title", proposal.motion.title.clone()),
             (
@@ -98,6 +101,11 @@ pub(super) async fn show(context: &Context, chain: &ChainClient, id: u64) -> Out
         ];
         let measures = Vec::from_iter(actions.iter().filter_map(|one| one["summary"].as_str())).join("\n\n");
         let text = Vec::from_iter(proposal.motion.text.lines().map(printable)).join("\n");
-        format!("{}\n{measures}\n\n{text}", fields(head)).trim_end().into()
+        format!(
+            "{}\n{measures}\n\n{text}",
+            fields(head.into_iter().chain(failure.clone().map(|why| ("reason", why))))
+        )
+        .trim_end()
+        .into()
     })
 }

@@ -163,28 +163,40 @@ pub(crate) struct Balance {
     debt: String,
     /// The wallet that the member number is linked to. Its points are not in `balance`.
     linked: Option<AccountId>,
+    /// Awarded points that are not issued yet.
+    pending: String,
 }
 
 async fn balance(context: &Context, chain: &ChainClient, args: BalanceArgs) -> Outcome {
     let key = args.key.as_deref().map(load).transpose()?;
     let program = program_of(chain, args.merchant.as_ref(), key.as_ref()).await?;
-    let card = match args.account.map(id_of).transpose()? {
+    let (customer, card) = match args.account.map(id_of).transpose()? {
         Some(account) => {
             let held = chain.holdings(&account).await?.0.into_iter().find(|held| held.asset == program.asset);
             let mut card = chain.card(program.asset, &Customer::Account(account)).await?;
             card.balance = held.map_or(0, |held| held.balance);
-            card
+            (Customer::Account(account), card)
         }
         None => {
             let member =
                 args.secret.checked(&program, key.as_ref())?.member(&args.member.unwrap_or_default());
-            chain.card(program.asset, &Customer::Member(member)).await?
+            (Customer::Member(member), chain.card(program.asset, &Customer::Member(member)).await?)
         }
     };
-    let [balance, debt] = [card.balance, card.debt].map(|units| show_amount(units, program.decimals));
-    context.format.print(&Balance { balance, debt, linked: card.account }, |shown| {
+    let pending = chain.pending_points(program.asset, &customer).await?;
+    let [balance, debt, pending] =
+        [card.balance, card.debt, pending].map(|units| show_amount(units, program.decimals));
+    context.format.print(&Balance { balance, debt, pending, linked: card.account }, |shown| {
         let linked = shown.linked.map(|account| ("linked to", account.address()));
-        fields([("balance", shown.balance.clone()), ("debt", shown.debt.clone())].into_iter().chain(linked))
+        fields(
+            [
+                ("balance", shown.balance.clone()),
+                ("debt", shown.debt.clone()),
+                ("pending", shown.pending.clone()),
+            ]
+            .into_iter()
+            .chain(linked),
+        )
     })
 }
 

@@ -35,8 +35,10 @@ impl From<RoleArg> for Role {
 pub(crate) enum RightArg {
     /// Award, reverse and redeem points, and offer links.
     Till,
-    /// Post rates, move the deposit and dispute statements.
+    /// Move the deposit, dispute statements and manage the shop.
     Finance,
+    /// Post rates and set the fee mode. Before protocol 4, `finance` does that.
+    Rates,
 }
 
 #[derive(Debug, Args)]
@@ -68,7 +70,7 @@ pub(crate) enum MemberCommand {
         #[command(flatten)]
         out: DecisionFile,
     },
-    /// Draft a council decision that stops a member's new business.
+    /// Draft a council decision that freezes a member's account, staff and deposit.
     #[command(after_help = "wmall member suspend TEA --out decision.bin")]
     Suspend(StatusArgs),
     /// Draft a council decision that ends a suspension.
@@ -89,6 +91,12 @@ pub(crate) enum MemberCommand {
     /// Manage the keys that act for a merchant.
     #[command(subcommand)]
     Staff(StaffCommand),
+    /// End your own membership. A merchant's deposit covers its points for `settlement.claim_s`.
+    #[command(after_help = "wmall member leave --key shop.key")]
+    Leave {
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
 }
 
 #[derive(Debug, Subcommand)]
@@ -102,8 +110,8 @@ pub(crate) enum StaffCommand {
         #[arg(long)]
         right: RightArg,
         /// Limit per UTC day: points moved for `till`, and POINT withdrawn for `finance`.
-        #[arg(long, value_name = "AMOUNT")]
-        daily_limit: String,
+        #[arg(long, value_name = "AMOUNT", required_if_eq_any = [("right", "till"), ("right", "finance")])]
+        daily_limit: Option<String>,
         #[command(flatten)]
         execute: ExecuteArgs,
     },
@@ -141,6 +149,9 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: MemberC
             let roles = roles.into_iter().map(Role::from).collect();
             return propose(context, chain, Act::Admit { account, name, roles, deposit }.body(), &out).await;
         }
+        MemberCommand::Leave { execute: args } => {
+            return execute(context, chain, Act::Leave.body(), &args).await;
+        }
         MemberCommand::Ls => {
             let fetch =
                 async |from| Ok(chain.query_as("members", json!({ "members": { "from": from } })).await?);
@@ -161,8 +172,10 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: MemberC
 async fn staff(context: &Context, chain: &ChainClient, command: StaffCommand) -> Outcome {
     match command {
         StaffCommand::Set { account, right, daily_limit, execute: args } => {
+            let daily_limit = daily_limit.unwrap_or_default();
             let (right, daily_limit) = match right {
                 RightArg::Finance => (Right::Finance, parse_point(&daily_limit).map_err(Failure::usage)?),
+                RightArg::Rates => (Right::Rates, 0),
                 RightArg::Till => {
                     let decimals = chain.points(&args.key()?.account()).await?.decimals;
                     (Right::Till, parse_amount(&daily_limit, decimals)?)

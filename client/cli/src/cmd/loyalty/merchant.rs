@@ -89,7 +89,7 @@ impl Acting {
 }
 
 /// The option that gives a staff key the secret for member numbers.
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 pub(crate) struct SecretArgs {
     /// File from `wmall points secret`. [default: derived from --key, which must then be the merchant's]
     #[arg(long, value_name = "FILE", env = "WMALL_MEMBER_SECRET")]
@@ -99,11 +99,7 @@ pub(crate) struct SecretArgs {
 impl SecretArgs {
     /// Returns the secret, if it is the one that the merchant's points were created with.
     pub(crate) fn checked(&self, program: &Program, key: Option<&KeyFile>) -> Outcome<MemberSecret> {
-        let saved = self.member_secret.as_deref().map(MemberSecret::load).transpose();
-        let secret = saved
-            .map_err(|e| Failure::local("cannot load the member secret", &e))?
-            .or(key.map(MemberSecret::of));
-        secret.filter(|secret| secret.fingerprint() == program.fingerprint).ok_or_else(|| {
+        self.given(key)?.filter(|secret| secret.fingerprint() == program.fingerprint).ok_or_else(|| {
             let why = match &self.member_secret {
                 Some(file) => format!("{} is not this merchant's member secret", file.display()),
                 None => "member numbers need the merchant's key or its member secret".into(),
@@ -112,6 +108,14 @@ impl SecretArgs {
                 "the merchant saves the secret with `wmall points secret`; pass it with --member-secret",
             )
         })
+    }
+
+    /// Returns the secret in the file, or else that of the key.
+    pub(crate) fn given(&self, key: Option<&KeyFile>) -> Outcome<Option<MemberSecret>> {
+        let saved = self.member_secret.as_deref().map(MemberSecret::load).transpose();
+        Ok(saved
+            .map_err(|e| Failure::local("cannot load the member secret", &e))?
+            .or(key.map(MemberSecret::of)))
     }
 }
 

@@ -6,6 +6,7 @@ pub(crate) mod member;
 pub(crate) mod merchant;
 pub(crate) mod program;
 pub(crate) mod reserve;
+mod secret;
 pub(crate) mod settlement;
 pub(crate) mod statement;
 pub(crate) mod till;

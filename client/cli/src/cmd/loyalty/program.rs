@@ -8,7 +8,7 @@ use wmall_chain_runtime::points::{Act, MAX_POINTS_DECIMALS, Program};
 use wmall_chain_runtime::settlement::obstacle;
 
 use super::customers::{self, CustomerCommand};
-use super::merchant::{MerchantOf, point};
+use super::merchant::{MerchantOf, SecretArgs, point};
 use super::till::{self, ConnectorCommand, ImportArgs};
 use crate::cmd::chain::amount::parse_symbol;
 use crate::cmd::chain::prelude::*;
@@ -59,6 +59,18 @@ pub(crate) enum PointsCommand {
         #[arg(short = 'O', long, value_name = "FILE")]
         out: PathBuf,
     },
+    /// Keep new awards pending for your return period, so that a refund can always take them back.
+    #[command(after_help = "wmall points pending 14days --key shop.key")]
+    Pending {
+        /// The return period. `0s` issues awards at once.
+        #[arg(value_parser = parse_duration)]
+        period: Duration,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
+    /// Replace the member secret, and move all member numbers to the new one.
+    #[command(after_help = "wmall points rotate-secret members.txt --key shop.key -O member-2.secret")]
+    RotateSecret(super::secret::RotateArgs),
 }
 
 /// A price in POINT per point.
@@ -103,6 +115,8 @@ pub(crate) struct Shown {
     cover_by_ms: Option<u64>,
     /// Why the merchant cannot award points, if it cannot.
     blocked: Option<String>,
+    /// The points of the open statement. Null before protocol 4.
+    liability: Option<wmall_chain_runtime::settlement::Liability>,
 }
 
 impl Shown {
@@ -112,7 +126,8 @@ impl Shown {
     ) -> Outcome<Self> {
         let (member, info, rate) =
             tokio::try_join!(chain.member(&merchant), chain.asset(asset), chain.rate(&merchant))?;
-        let deposit = chain.deposit(&member).await?;
+        let (deposit, liability) = tokio::try_join!(chain.deposit(&member), chain.liability(&member))?;
+        let cover = liability.map_or(0, |liability| liability.cover);
         let now = wmall_runtime::clock::now_ms();
         let deposit = deposit.as_ref();
         let rate = rate.as_ref();
@@ -131,10 +146,11 @@ impl Shown {
             next_rate: rate.and_then(|rate| rate.next).filter(|next| next.from_ms > now).map(Into::into),
             mode: rate.map(|rate| rate.mode),
             deposit: deposit.map(|deposit| point(deposit.open.closing)),
-            required: deposit.map(|deposit| point(deposit.required)),
-            excess: deposit.map(|deposit| point(deposit.excess())),
+            required: deposit.map(|deposit| point(deposit.required.max(cover))),
+            excess: deposit.map(|deposit| point(deposit.excess_over(cover))),
             cover_by_ms: deposit.and_then(|deposit| deposit.cover_by_ms),
             blocked,
+            liability,
         })
     }
 
@@ -169,6 +185,18 @@ impl Shown {
                     .map(|rate| format!("{} POINT from {}", rate.price, time(rate.from_ms))),
             ),
             ("fee mode", self.mode.map(name_of)),
+            (
+                "pending",
+                self.liability.filter(|owed| owed.pending_s > 0 || owed.pending > 0).map(|owed| {
+                    format!(
+                        "{}; new awards wait {} s",
+                        show_amount(owed.pending, self.decimals),
+                        owed.pending_s
+                    )
+                }),
+            ),
+            ("liability", of_point(&self.liability.map(|owed| point(owed.value)))),
+            ("claims until", self.liability.and_then(|owed| owed.claim_until_ms).map(time)),
             ("deposit", of_point(&self.deposit)),
             ("required", of_point(&self.required)),
             ("excess", of_point(&self.excess)),
@@ -201,6 +229,11 @@ pub(crate) async fn run(context: &Context, command: PointsCommand) -> Outcome {
             )
             .await
         }
+        PointsCommand::Pending { period, execute: args } => {
+            let seconds = period.as_secs().try_into().unwrap_or(u32::MAX);
+            execute(context, &context.chain()?, Act::SetPending { seconds }.body(), &args).await
+        }
+        PointsCommand::RotateSecret(args) => super::secret::rotate(context, &context.chain()?, args).await,
         PointsCommand::Ls => list(context, &context.chain()?).await,
         PointsCommand::Show { merchant } => {
             let chain = context.chain()?;
@@ -213,8 +246,10 @@ pub(crate) async fn run(context: &Context, command: PointsCommand) -> Outcome {
             let key = load(&sign.key)?;
             let chain = context.chain()?;
             // Any other key would give a secret that fits no member numbers.
-            chain.points(&key.account()).await?;
-            MemberSecret::of(&key).save(&out).map_err(|e| Failure::local("cannot save the secret", &e))?;
+            SecretArgs::default()
+                .checked(&chain.points(&key.account()).await?, Some(&key))?
+                .save(&out)
+                .map_err(|e| Failure::local("cannot save the secret", &e))?;
             context.confirm(format!("created {}", out.display()));
             Ok(())
         }

@@ -110,6 +110,71 @@ pub(crate) enum ReserveCommand {
         #[command(flatten)]
         trade: TradeArgs,
     },
+    /// As its gateway or its recipient, lower a mistaken attestation.
+    #[command(
+        after_help = "wmall reserve correct $ACCOUNT --reference bank-4711 --amount 500 --key gateway.key"
+    )]
+    Correct {
+        /// Address of the gateway.
+        gateway: AccountId,
+        /// Reference of the attestation.
+        #[arg(long)]
+        reference: String,
+        /// The amount of POINT that was really paid. It can be 0.
+        #[arg(long, value_parser = parse_point)]
+        amount: u64,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
+    /// Draft a council decision that lowers a mistaken attestation.
+    #[command(after_help = "wmall reserve overrule $ACCOUNT --reference bank-4711 --amount 0 --out decision")]
+    Overrule {
+        /// Address of the gateway.
+        gateway: AccountId,
+        /// Reference of the attestation.
+        #[arg(long)]
+        reference: String,
+        /// The amount of POINT that was really paid. It can be 0.
+        #[arg(long, value_parser = parse_point)]
+        amount: u64,
+        #[command(flatten)]
+        out: DecisionFile,
+    },
+    /// Draft a council decision that moves a revoked gateway's money to another gateway.
+    #[command(after_help = "wmall reserve move $ACCOUNT $ACCOUNT --amount 5000 --out decision")]
+    Move {
+        /// Address of the revoked gateway.
+        from: AccountId,
+        /// Address of the gateway that has received the money.
+        to: AccountId,
+        /// Amount of POINT.
+        #[arg(long, value_parser = parse_point)]
+        amount: u64,
+        #[command(flatten)]
+        out: DecisionFile,
+    },
+    /// Sell the basket's points of a revoked or overdue merchant against its deposit.
+    #[command(after_help = "wmall reserve liquidate TEA --key shop.key")]
+    Liquidate {
+        /// Symbol of the merchant's points, or its address.
+        merchant: MerchantOf,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
+    /// Burn your POINT to cover what a liquidation has left unbacked.
+    #[command(after_help = "wmall reserve write-off TEA --amount 100 --reference loss-1 --key fund.key")]
+    WriteOff {
+        /// Symbol of the merchant's points, or its address.
+        merchant: MerchantOf,
+        /// The most POINT to burn.
+        #[arg(long, value_parser = parse_point)]
+        amount: u64,
+        /// Makes a retry safe.
+        #[arg(long)]
+        reference: Option<String>,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
 }
 
 fn describe(backing: &Backing, labels: &Labels) -> String {
@@ -172,6 +237,23 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: Reserve
         }
         ReserveCommand::Withdraw { gateway, money: MoneyArgs { amount, reference, execute } } => {
             (Act::Withdraw { gateway: id_of(gateway)?, units: amount, reference }, execute)
+        }
+        ReserveCommand::Correct { gateway, reference, amount, execute } => {
+            (Act::Correct { gateway, reference, units: amount }, execute)
+        }
+        ReserveCommand::Overrule { gateway, reference, amount, out } => {
+            return propose(context, chain, Act::Correct { gateway, reference, units: amount }.body(), &out)
+                .await;
+        }
+        ReserveCommand::Move { from, to, amount, out } => {
+            return propose(context, chain, Act::Move { from, to, units: amount }.body(), &out).await;
+        }
+        ReserveCommand::Liquidate { merchant, execute } => {
+            (Act::Liquidate { merchant: merchant.account(chain).await? }, execute)
+        }
+        ReserveCommand::WriteOff { merchant, amount, reference, execute } => {
+            let merchant = merchant.account(chain).await?;
+            (Act::WriteOff { merchant, units: amount, reference: reference.unwrap_or_default() }, execute)
         }
         ReserveCommand::Pay { withdrawal, execute } => (Act::Pay { withdrawal }, execute),
         ReserveCommand::Decline { withdrawal, execute } => (Act::Decline { withdrawal }, execute),

@@ -167,14 +167,18 @@ async fn export(
         return Err(Failure::check("not_found", format!("statement {period} is not closed yet")).hint(hint));
     }
     let proof = chain.statement_proof(&member, period).await?;
-    let content = render(out, &Shown::from(&proof.verify(chain.genesis())?.0))?;
+    let of_points = chain.liability_proof(&member, period).await?;
+    let content = render(out, &proven(chain.genesis(), &proof, of_points.as_ref())?.0)?;
     if out.is_file() && !proof_path(out).exists() {
         return Err(Failure::usage(format!(
             "{} exists and is not an export, so it was not overwritten",
             out.display()
         )));
     }
-    replace(&proof_path(out), &[PROOF, &encode(&proof)].concat())?;
+    replace(
+        &proof_path(out),
+        &[PROOF, &encode(&proof), &of_points.as_ref().map(encode).unwrap_or_default()].concat(),
+    )?;
     replace(out, &content)?;
     context.confirm(format!(
         "saved statement {period} in {}, and its proof in {}",
@@ -198,14 +202,15 @@ fn verify(context: &Context, file: &Path, genesis: Option<PathBuf>) -> Outcome {
     let corrupt = |why: String| {
         Failure::check("corrupt", why).hint("get the original files, or export the statement again")
     };
-    let proof: Option<StatementProof> =
-        read(&proof_path(file))?.strip_prefix(PROOF).and_then(|bytes| decode(bytes).ok());
-    let proof =
+    let with_points = |bytes: &[u8]| decode(bytes).ok().map(|(proof, of_points)| (proof, Some(of_points)));
+    let proof: Option<(StatementProof, Option<StatementProof>)> = read(&proof_path(file))?
+        .strip_prefix(PROOF)
+        .and_then(|bytes| with_points(bytes).or_else(|| Some((decode(bytes).ok()?, None))));
+    let (proof, of_points) =
         proof.ok_or_else(|| corrupt(format!("{} is not a statement's proof", proof_path(file).display())))?;
-    let (statement, height) = proof
-        .verify(&genesis)
+    let (shown, height) = proven(&genesis, &proof, of_points.as_ref())
         .map_err(|error| corrupt(format!("the proof is not valid for this chain: {error}")))?;
-    let shown = Shown::from(&statement);
+
     let expected = String::from_utf8_lossy(&render(file, &shown)?).trim_start_matches('\u{feff}').to_string();
     let found = wmall_runtime::text::read(file)
         .map_err(|e| Failure::local(format!("cannot read {}", file.display()), &e))?;
@@ -237,14 +242,20 @@ pub(crate) async fn run(context: &Context, command: SettlementCommand) -> Outcom
             let (member, Deposit { mut open, .. }) = joined(chain, &merchant).await?;
             let shown = match period.filter(|period| *period != open.number) {
                 Some(period) => {
-                    Shown::from(&chain.statement_proof(&member, period).await?.verify(chain.genesis())?.0)
+                    let of_points = chain.liability_proof(&member, period).await?;
+                    proven(
+                        chain.genesis(),
+                        &chain.statement_proof(&member, period).await?,
+                        of_points.as_ref(),
+                    )?
+                    .0
                 }
                 None => {
                     // Only the merchant may see its shop's lines before the period closes.
                     let sales =
                         chain.query_as::<Vec<Line>>("settlement", json!({ "sales": member.account })).await;
                     open.lines.extend(sales.unwrap_or_default());
-                    Shown::from(&open)
+                    Shown::from(&open).with(chain.liability(&member).await?)
                 }
             };
             return context.format.print(&shown, Shown::describe);
@@ -276,4 +287,15 @@ pub(crate) async fn run(context: &Context, command: SettlementCommand) -> Outcom
         }
     };
     execute(context, chain, act.body(), &args).await
+}
+
+/// Verifies a closed statement, and its points if it has them. Also returns the height of the proof.
+fn proven(
+    genesis: &wmall_ledger::Genesis,
+    proof: &StatementProof,
+    of_points: Option<&StatementProof>,
+) -> Result<(Shown, u64), wmall_client::ChainError> {
+    let (statement, height) = proof.verify(genesis)?;
+    let liability = of_points.map(|of_points| proof.verify_liability(genesis, of_points)).transpose()?;
+    Ok((Shown::from(&statement).with(liability), height))
 }

@@ -3,7 +3,7 @@
 //! `wmall settlement verify` renders an export again to compare it, so the JSON and the CSV are part of the proof's
 //! format: changing them needs a new version of the proof file.
 
-use wmall_chain_runtime::settlement::{LineKind, Period, Statement};
+use wmall_chain_runtime::settlement::{Liability, LineKind, Period, Statement};
 use wmall_till::{inert, spreadsheet};
 
 use super::merchant::point;
@@ -44,6 +44,9 @@ pub(crate) struct Shown {
     dispute: Option<String>,
     ruling: Option<String>,
     refund: Option<String>,
+    /// The movements of the merchant's points. Absent in lists, and before protocol 4.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    liability: Option<Liability>,
 }
 
 impl From<&Period> for Shown {
@@ -70,6 +73,7 @@ impl From<&Period> for Shown {
             dispute: None,
             ruling: None,
             refund: None,
+            liability: None,
         }
     }
 }
@@ -123,7 +127,7 @@ impl Shown {
         let totals = [total("closing", &self.closing), total("net", &self.net)]
             .into_iter()
             .chain(outcome.into_iter().flatten());
-        [total("opening", &self.opening)].into_iter().chain(lines).chain(totals)
+        [total("opening", &self.opening)].into_iter().chain(lines).chain(totals).chain(self.points())
     }
 
     fn notes(&self) -> impl Iterator<Item = (&'static str, String)> {
@@ -164,5 +168,30 @@ impl Shown {
             out.write_record(start.iter().chain(&row))?;
         }
         out.into_inner().map_err(csv::IntoInnerError::into_error)
+    }
+
+    pub(crate) fn with(self, liability: Option<Liability>) -> Self {
+        Self { liability, ..self }
+    }
+
+    /// Returns the rows of the points: their smallest units as the count, and then their value.
+    fn points(&self) -> Vec<Vec<String>> {
+        let Some(owed) = self.liability else { return Vec::new() };
+        let units = [
+            ("opening", owed.opening),
+            ("awarded", owed.awarded),
+            ("bought", owed.bought),
+            ("redeemed", owed.redeemed),
+            ("sold", owed.sold),
+            ("reversed", owed.reversed),
+            ("burnt", owed.burnt),
+            ("closing", owed.closing),
+            ("pending", owed.pending),
+        ];
+        let units =
+            units.map(|(item, units)| vec![format!("units_{item}"), units.to_string(), String::new()]);
+        let values = [("liability", owed.value), ("cover", owed.cover)]
+            .map(|(item, units)| vec![item.into(), String::new(), point(units)]);
+        units.into_iter().chain(values).collect()
     }
 }

@@ -101,7 +101,13 @@ pub(crate) enum OrderCommand {
         /// Leave the stock unchanged, because the goods cannot be sold again.
         #[arg(long)]
         no_restock: bool,
+        /// Refund the whole order in any open state, also without a return.
+        #[arg(long)]
+        all: bool,
     },
+    /// As the buyer, withdraw your return and keep the goods.
+    #[command(after_help = "wmall order keep 7 --key alice.key")]
+    Keep(StepArgs),
     /// Call an arbiter: as the buyer about a delivery, or as the merchant about a return.
     #[command(after_help = "wmall order dispute 7 --reason lost --key alice.key")]
     Dispute {
@@ -241,9 +247,9 @@ async fn list(
     listing.end()
 }
 
-async fn address(context: &Context, chain: &ChainClient, id: u64, secret: &AddressSecret) -> Outcome {
+async fn address(context: &Context, chain: &ChainClient, id: u64, secrets: &[AddressSecret]) -> Outcome {
     let order = chain.mall_order(id).await?.order;
-    let address = context.connect().await?.address(&order, secret).await?.ok_or_else(|| {
+    let address = context.connect().await?.address_with(&order, secrets).await?.ok_or_else(|| {
         let why = if order.delivery.is_some() {
             "is not in the store; it may have been deleted"
         } else {
@@ -284,12 +290,14 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: OrderCo
         }
         OrderCommand::Ls { whose, open, limit } => return list(context, chain, whose, open, limit).await,
         OrderCommand::Address { order, key, address_secret } => {
-            let secret = match address_secret {
-                Some(file) => AddressSecret::load(&file)
-                    .map_err(|error| Failure::local("cannot load the address secret", &error))?,
-                None => AddressSecret::of(&load(&key.unwrap_or_default())?),
+            let secrets = match address_secret {
+                Some(file) => vec![
+                    AddressSecret::load(&file)
+                        .map_err(|error| Failure::local("cannot load the address secret", &error))?,
+                ],
+                None => AddressSecret::all_of(&load(&key.unwrap_or_default())?),
             };
-            return address(context, chain, order, &secret).await;
+            return address(context, chain, order, &secrets).await;
         }
         OrderCommand::Forget { order } => return forget(context, chain, order).await,
         OrderCommand::Accept(args) => (args, Step::Accept),
@@ -298,7 +306,11 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: OrderCo
         OrderCommand::Ship { args, tracking } => (args, Step::Ship { tracking }),
         OrderCommand::Receive(args) => (args, Step::Receive),
         OrderCommand::Return { args, lines, reason } => (args, Step::Return { lines, reason }),
-        OrderCommand::Refund { args, no_restock } => (args, Step::Refund { restock: !no_restock }),
+        OrderCommand::Keep(args) => (args, Step::WithdrawReturn),
+        OrderCommand::Refund { args, no_restock, all: true } => {
+            (args, Step::RefundAll { restock: !no_restock })
+        }
+        OrderCommand::Refund { args, no_restock, .. } => (args, Step::Refund { restock: !no_restock }),
         OrderCommand::Dispute { args, reason } => (args, Step::Dispute { reason }),
         OrderCommand::Rule { args, refund, penalty, reason } => {
             (args, Step::Rule { refund, penalty, reason })

@@ -143,7 +143,11 @@ async fn open(context: &Context, chain: &ChainClient, args: OpenArgs) -> Outcome
     }
     let merchant = key.account();
     let known = chain.table_entry(&SHOPS, &merchant).await?.map(|shop| shop.terms);
-    let kept_key = known.as_ref().filter(|_| !args.new_address_key).map(|old| old.address_key);
+    let kept_key = known
+        .as_ref()
+        .filter(|_| !args.new_address_key)
+        .map(|old| old.address_key)
+        .filter(|key| *key != [0; 32]);
     let (address_bucket, referral_bps, earn) =
         known.map(|old| (old.address_bucket, old.referral_bps, old.earn)).unwrap_or_default();
     let terms = Terms {

@@ -8,6 +8,7 @@ use wmall_ledger::NEWEST_PROTOCOL;
 use wmall_proto::Scheme;
 use wmall_runtime::Shutdown;
 
+use crate::cmd::chain::account::{AccountOf, id_of, parse_account};
 use crate::cmd::context::Context;
 use crate::cmd::parse::{parse_bytes, parse_duration, parse_groups};
 use crate::exit::Failure;
@@ -99,6 +100,10 @@ pub(crate) enum DevnetCommand {
         /// Return once the cluster is up and leave it running. Stop it with `wmall devnet down`.
         #[arg(long)]
         detach: bool,
+        /// Use a consortium's settings: a restricted chain, TLS, and in DIR/parties one directory per party with its own key
+        /// and least-privileged token. Implies 4 validators.
+        #[arg(long, conflicts_with = "in_process")]
+        production: bool,
     },
     /// Kill a node with SIGKILL, to simulate a crash.
     Kill(NodeOf),
@@ -129,6 +134,21 @@ pub(crate) enum DevnetCommand {
     Demo {
         /// Files to store. If none are given, sample blocks are generated.
         files: Vec<PathBuf>,
+    },
+    /// Add a party to a production devnet: a directory with its key, its token and its client.toml.
+    #[command(after_help = "wmall devnet party alice --dir net")]
+    Party {
+        /// Name of the party.
+        name: String,
+        /// Directory of the devnet.
+        #[arg(long)]
+        dir: PathBuf,
+        /// Address or key file of an existing account. Without it, a key is created.
+        #[arg(long, value_parser = parse_account)]
+        account: Option<AccountOf>,
+        /// Give a staff token, for a merchant's staff, an arbiter or a member of the council.
+        #[arg(long)]
+        staff: bool,
     },
 }
 
@@ -176,11 +196,12 @@ pub(crate) async fn run(context: &Context, command: DevnetCommand) -> Result<(),
             ip,
             in_process,
             detach,
+            production,
         } => {
             let options = UpOptions {
                 metadata,
                 data,
-                validators,
+                validators: if production && validators == 0 { 4 } else { validators },
                 gateways: gateway,
                 explorer,
                 zones,
@@ -208,8 +229,13 @@ pub(crate) async fn run(context: &Context, command: DevnetCommand) -> Result<(),
                 ip,
                 detach,
             };
-            if in_process { up_in_process(&dir, &options).await } else { up(&dir, &options).await }
+            if in_process {
+                up_in_process(&dir, &options).await
+            } else {
+                up(&dir, &options, production).await
+            }
         }
+        DevnetCommand::Party { name, dir, account, staff } => party(context, &dir, &name, account, staff),
         DevnetCommand::Kill(node) => Ok(Devnet::open(&node.dir, &binary()?)?.kill(&node.node)?),
         DevnetCommand::Stop(node) => Ok(Devnet::open(&node.dir, &binary()?)?.stop(&node.node)?),
         DevnetCommand::Start { node, wipe } => {
@@ -246,8 +272,12 @@ fn row(node: &NodeView) -> Vec<String> {
     vec![entry.name.to_string(), role, address, http, entry.pid.to_string(), running.into()]
 }
 
-async fn up(dir: &Path, options: &UpOptions) -> Result<(), Failure> {
-    let devnet = Devnet::up(dir, &binary()?, options).await?;
+async fn up(dir: &Path, options: &UpOptions, is_production: bool) -> Result<(), Failure> {
+    let devnet = (if is_production {
+        Devnet::up_production(dir, &binary()?, options).await
+    } else {
+        Devnet::up(dir, &binary()?, options).await
+    })?;
     let said = announce(&devnet.layout().client());
     if options.detach {
         said?;
@@ -280,4 +310,26 @@ async fn wait_for_signal() -> Result<(), Failure> {
     shutdown.on_signals().map_err(|e| Failure::local("cannot install signal handlers", &e))?;
     shutdown.requested().await;
     Ok(())
+}
+
+fn party(
+    context: &Context,
+    dir: &Path,
+    name: &str,
+    account: Option<AccountOf>,
+    is_staff: bool,
+) -> Result<(), Failure> {
+    let layout = wmall_devnet::Layout::new(dir);
+    let account = match account {
+        Some(account) => {
+            let account = id_of(account)?;
+            wmall_devnet::add_party(&layout, name, account, is_staff).map(|_| account)?
+        }
+        None => wmall_devnet::new_party(&layout, name, is_staff)?.account(),
+    };
+    context.confirm(format!(
+        "created {}",
+        if layout.is_production() { layout.party(name) } else { layout.key(name) }.display()
+    ));
+    line(&account.address())
 }

@@ -36,6 +36,7 @@ pub(crate) enum BucketCommand {
     /// Create a bucket.
     Create {
         /// Name of the new bucket.
+        #[arg(value_parser = crate::cmd::parse::parse_bucket)]
         name: BucketName,
         /// Pool that stores the bucket's objects. [default: the oldest pool]
         #[arg(long)]

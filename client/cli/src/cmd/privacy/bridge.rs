@@ -71,6 +71,30 @@ pub(crate) enum BridgeCommand {
     /// List the connected chains, and this chain's open transfers.
     #[command(after_help = "wmall bridge ls")]
     Ls,
+    /// Draft a council decision that stops all transfers over a bridge.
+    #[command(after_help = "wmall bridge pause --peer channels/tea.toml --out decision")]
+    Pause {
+        #[command(flatten)]
+        peer: PeerArgs,
+        #[command(flatten)]
+        out: DecisionFile,
+    },
+    /// Draft a council decision that ends the pause of a bridge.
+    #[command(after_help = "wmall bridge resume --peer channels/tea.toml --out decision")]
+    Resume {
+        #[command(flatten)]
+        peer: PeerArgs,
+        #[command(flatten)]
+        out: DecisionFile,
+    },
+    /// Draft a council decision that points a bridge at the peer's successor. Funds and open transfers carry over.
+    #[command(after_help = "wmall bridge repoint --peer successor.toml --out decision")]
+    Repoint {
+        #[command(flatten)]
+        peer: PeerArgs,
+        #[command(flatten)]
+        out: DecisionFile,
+    },
 }
 
 /// This chain's connections.
@@ -78,6 +102,8 @@ pub(crate) enum BridgeCommand {
 pub(crate) struct Bridges {
     peers: Vec<Peer>,
     open: Vec<Transfer>,
+    /// The state of each bridge, in the order of `peers`.
+    links: Vec<wmall_chain_runtime::channels::Link>,
 }
 
 /// The result of one pass over the open transfers.
@@ -91,7 +117,7 @@ pub(crate) struct Relay {
 async fn pass(one: &ChainClient, other: &ChainClient, key: &KeyFile) -> Outcome<Relay> {
     let mut done = Relay::default();
     for (from, to) in [(one, other), (other, one)] {
-        let id = to.genesis().id().0.0;
+        let id = from.link(&to.genesis().id().0.0).await?.peer;
         for transfer in from.outbox().await?.iter().filter(|transfer| transfer.peer == id) {
             match from.relay(to, key, transfer).await {
                 Ok(Relayed::Delivered) => done.delivered += 1,
@@ -141,7 +167,12 @@ async fn relay(
 }
 
 async fn list(context: &Context, chain: &ChainClient) -> Outcome {
-    let shown = Bridges { peers: chain.peers().await?, open: chain.outbox().await? };
+    let peers = chain.peers().await?;
+    let mut links = Vec::new();
+    for peer in &peers {
+        links.push(chain.link(&peer.chain).await?);
+    }
+    let shown = Bridges { peers, open: chain.outbox().await?, links };
     let labels = Labels::of(chain, Vec::from_iter(shown.peers.iter().map(|peer| peer.asset))).await;
     let short = |id: [u8; 32]| format!("{:.16}", Hex(id).to_string());
     let peer = |peer: &Peer| {
@@ -150,7 +181,9 @@ async fn list(context: &Context, chain: &ChainClient) -> Outcome {
         } else {
             format!("locks {}", labels.show(peer.asset, peer.locked))
         };
-        vec![short(peer.chain), peer.epoch.to_string(), side]
+        let link = shown.links.iter().find(|link| link.peer == peer.chain);
+        let pause = if link.is_some_and(|link| link.is_paused) { " (paused)" } else { "" };
+        vec![short(link.map_or(peer.chain, |link| link.trusted)), peer.epoch.to_string(), side + pause]
     };
     let transfer = |one: &Transfer| {
         let amount = shown
@@ -166,7 +199,7 @@ async fn list(context: &Context, chain: &ChainClient) -> Outcome {
             time(one.deadline_ms),
         ]
     };
-    context.format.print(&shown, |Bridges { peers, open }| {
+    context.format.print(&shown, |Bridges { peers, open, .. }| {
         let peers = table(&["peer", "epoch", "this chain"], peers.iter().map(peer));
         if open.is_empty() {
             peers
@@ -186,26 +219,26 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: BridgeC
         }
         peer => Ok(peer),
     };
+    let paused = matches!(command, BridgeCommand::Pause { .. });
     match command {
         BridgeCommand::Connect { peer, lock, vouchers, symbol, out } => {
             let peer = open(peer)?;
-            let side = match (lock, vouchers) {
-                (_, Some(asset)) => {
-                    let info = asset.info(&peer).await?;
-                    let symbol = symbol.or(info.terms.map(|terms| terms.symbol));
-                    let symbol = symbol.ok_or_else(|| {
-                        Failure::usage("the asset has no symbol; give the vouchers one with --symbol")
-                    })?;
-                    Side::Vouchers { symbol: symbol.to_ascii_uppercase(), decimals: info.asset.decimals }
-                }
-                (asset, None) => Side::Lock {
-                    asset: asset
-                        .ok_or_else(|| Failure::usage("give --lock or --vouchers"))?
-                        .id(chain)
-                        .await?,
-                },
+            let body = match chain.repointing(&peer).await? {
+                Some(body) => body,
+                None => peer.connection(side(chain, &peer, lock, vouchers, symbol).await?),
             };
-            propose(context, chain, peer.connection(side), &out).await
+            propose(context, chain, body, &out).await
+        }
+        BridgeCommand::Repoint { peer, out } => {
+            let none = || {
+                Failure::usage("no bridge of this chain trusts a predecessor of the peer")
+                    .hint("`wmall bridge ls` lists the bridges")
+            };
+            propose(context, chain, chain.repointing(&open(peer)?).await?.ok_or_else(none)?, &out).await
+        }
+        BridgeCommand::Pause { peer, out } | BridgeCommand::Resume { peer, out } => {
+            propose(context, chain, Act::Pause { peer: open(peer)?.genesis().id().0.0, paused }.body(), &out)
+                .await
         }
         BridgeCommand::Send { peer, to, amount, ttl, reference, execute: args } => {
             let other = open(peer)?;
@@ -230,4 +263,36 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: BridgeC
         }
         BridgeCommand::Ls => list(context, chain).await,
     }
+}
+
+/// Returns this chain's side of a new bridge, unless the peer's side is for another asset.
+async fn side(
+    chain: &ChainClient,
+    peer: &ChainClient,
+    lock: Option<AssetOf>,
+    vouchers: Option<AssetOf>,
+    symbol: Option<String>,
+) -> Outcome<Side> {
+    let Some(asset) = vouchers else {
+        return Ok(Side::Lock {
+            asset: lock.ok_or_else(|| Failure::usage("give --lock or --vouchers"))?.id(chain).await?,
+        });
+    };
+    let info = asset.info(peer).await?;
+    if let Ok(known) = peer.peer(&chain.genesis().id().0.0).await
+        && known.asset != info.id
+    {
+        let why =
+            format!("the peer locks its asset {} for this chain, and not asset {}", known.asset, info.id);
+        return Err(Failure::usage(why).hint("name that asset, or have the other council connect again"));
+    }
+    let symbol = symbol.or(info.terms.map(|terms| terms.symbol));
+    let symbol = symbol
+        .ok_or_else(|| Failure::usage("the asset has no symbol; give the vouchers one with --symbol"))?
+        .to_ascii_uppercase();
+    let decimals = info.asset.decimals;
+    Ok(match chain.protocol().await?.min(peer.protocol().await?) {
+        4.. => Side::BoundVouchers { of: info.id, symbol, decimals },
+        _ => Side::Vouchers { symbol, decimals },
+    })
 }

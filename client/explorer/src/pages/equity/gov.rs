@@ -139,9 +139,12 @@ pub(crate) async fn proposal(visit: &Visit<'_>, id: u64) -> Result<Document> {
             "This is a community proposal: it needs a majority of the voting weight, and the quorum.",
         ),
     };
+    let failure: Option<u16> = visit.query("gov", json!({ "failure": id })).await.unwrap_or_default();
+    let failure =
+        failure.map(|code| format!(" It was not executed: {}.", wmall_chain_runtime::explain(code)));
     let head = [
         Block::Figures(vec![("yes", count(one.yes)), ("no", count(one.no)), (needed, count(one.needed))]),
-        Block::text(rule),
+        Block::text(format!("{rule}{}", failure.unwrap_or_default())),
         Block::Facts(vec![
             ("stage", stage(&one)),
             ("proposer", visit.account(&one.proposer)),

@@ -63,6 +63,8 @@ pub(crate) async fn overview(visit: &Visit<'_>, merchant: AccountId, query: &Par
             "upload_till_export",
             "offer_link",
             "set_rate",
+            "keep_awards_pending",
+            "grant_allowance",
             "add_to_deposit",
             "take_from_deposit",
         ],

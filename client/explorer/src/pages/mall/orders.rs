@@ -96,6 +96,8 @@ fn steps(visit: &Visit<'_>, order: &Order) -> Vec<&'static str> {
         ("confirm_receipt", Step::Receive),
         ("return_goods", Step::Return { lines: Vec::new(), reason: text() }),
         ("refund_return", Step::Refund { restock: true }),
+        ("refund_order", Step::RefundAll { restock: true }),
+        ("keep_goods", Step::WithdrawReturn),
         ("release_payment", Step::Close),
         ("dispute_order", Step::Dispute { reason: text() }),
         ("rule_on_order", Step::Rule { refund: 0, penalty: 0, reason: text() }),

@@ -1,6 +1,7 @@
 //! Forms for payments, signing in, and decisions of the council.
 
 use wmall_chain_api::ChainApiClient;
+use wmall_chain_runtime::recovery::{self, Guardians};
 use wmall_chain_runtime::{Audience, council, members, payments};
 use wmall_ledger::{AssetId, decode};
 use wmall_pages::Field;
@@ -113,4 +114,49 @@ pub(super) async fn review_decision(form: &mut Dialog<'_>) -> Step {
     let about = "Open the file that another council member has sent you.";
     let [decision] = form.ask("Review a decision", about, [file("Decision file")])?;
     Ok(Intent::Cosign(decode(&decision.file()).map_err(|_| invalid("this file is not a decision"))?))
+}
+
+pub(super) async fn name_guardians(form: &mut Dialog<'_>) -> Step {
+    let about = "If you lose your key, your guardians can replace it. You can object during the delay.";
+    let fields = [
+        address("accounts", "Addresses").hint("Separate them with spaces."),
+        number("threshold", "How many must agree").value(1),
+        number("days", "Delay in days").value(7),
+    ];
+    let [accounts, threshold, days] = form.ask("Name guardians", about, fields)?;
+    let accounts = accounts
+        .get::<String>()?
+        .split_whitespace()
+        .map(|address| address.parse().map_err(invalid))
+        .collect::<crate::error::Result<_>>()?;
+    let guardians = Guardians {
+        accounts,
+        threshold: threshold.get()?,
+        delay_s: days.get::<u32>()?.saturating_mul(86_400),
+    };
+    Ok(Intent::Act(recovery::Act::SetGuardians(guardians).body()))
+}
+
+pub(super) async fn recover_account(form: &mut Dialog<'_>) -> Step {
+    let about =
+        "As a guardian, confirm in person that the owner asks for this. The new key gets the whole account.";
+    let [account, key] = form.ask(
+        "Recover an account",
+        about,
+        [address("account", "Address"), address("key", "New public key").hint("It starts with wmallpk1.")],
+    )?;
+    let key = wmall_chain_api::parse_public_key(&key.get::<String>()?).map_err(invalid)?;
+    Ok(Intent::Act(recovery::Act::Recover { account: account.get()?, key }.body()))
+}
+
+pub(super) async fn keep_my_key(form: &mut Dialog<'_>) -> Step {
+    let [] = form.ask("Keep my key", "This cancels all requests to replace your key.", [])?;
+    Ok(Intent::Act(recovery::Act::Object.body()))
+}
+
+pub(super) async fn grant_allowance(form: &mut Dialog<'_>) -> Step {
+    let fields = [address("account", "Address"), number("units", "Units").value(256)];
+    let [account, units] =
+        form.ask("Grant an allowance", "A payment takes about 1 unit, and an order about 8.", fields)?;
+    Ok(Intent::Act(members::Act::Sponsor { account: account.get()?, units: units.get()? }.body()))
 }

@@ -246,8 +246,11 @@ pub(super) async fn take_from_deposit(form: &mut Dialog<'_>) -> Step {
 
 pub(super) async fn add_staff(form: &mut Dialog<'_>) -> Step {
     require_own_key(form)?;
-    let rights =
-        [("till", "Till: awards, refunds and links"), ("finance", "Finance: rate, deposit and disputes")];
+    let rights = [
+        ("till", "Till: awards, refunds and links"),
+        ("finance", "Finance: shop, deposit and disputes"),
+        ("rates", "Rates: rate and fee mode"),
+    ];
     let limit = number("amount", "Daily limit").hint("Points for a till, or POINT for finance.");
     let fields = [address("account", "Address"), Field::select("right", "Right", rights), limit];
     let about = "All staff can see the merchant's whole account.";
@@ -303,4 +306,12 @@ pub(super) async fn list_in_basket(form: &mut Dialog<'_>) -> Step {
     let merchant = form.program(asset).await?.merchant;
     let ceiling = ceiling.point()?;
     Ok(Intent::Decide(reserve::Act::List { merchant, ceiling, haircut_bps: haircut.percent()? }.body()))
+}
+
+pub(super) async fn keep_awards_pending(form: &mut Dialog<'_>) -> Step {
+    require_own_key(form)?;
+    let about =
+        "Customers cannot spend new points during your return period, so a refund can always take them back.";
+    let [days] = form.ask("Keep awards pending", about, [number("days", "Days").value(14)])?;
+    Ok(Intent::Act(points::Act::SetPending { seconds: days.get::<u32>()?.saturating_mul(86_400) }.body()))
 }

@@ -146,14 +146,6 @@ pub(super) async fn return_goods(form: &mut Dialog<'_>) -> Step {
     update(form, &order, mall::Step::Return { lines: goods(lines.text())?, reason: reason.text().into() })
 }
 
-pub(super) async fn refund_return(form: &mut Dialog<'_>) -> Step {
-    let order = order(form).await?;
-    let options = [("true", "Put them back in stock"), ("false", "They cannot be sold again")];
-    let [restock] =
-        form.ask("Refund the return", "", [Field::select("restock", "Returned goods", options)])?;
-    update(form, &order, mall::Step::Refund { restock: restock.get()? })
-}
-
 pub(super) async fn release_payment(form: &mut Dialog<'_>) -> Step {
     let order = order(form).await?;
     let about = "The shop is paid, and you can then rate the products. You give up any return or dispute.";
@@ -316,4 +308,25 @@ pub(super) async fn buy_report(form: &mut Dialog<'_>) -> Step {
     let offered: Vec<Report> = form.visit.mall(Query::Reports { merchant, at_ms: until_ms }).await?;
     let limit = offered.first().map_or(0, |report| report.price);
     Ok(Intent::Act(Act::BuyReport { merchant, until_ms, limit }.body()))
+}
+
+async fn refund(form: &mut Dialog<'_>, title: &'static str, step: fn(bool) -> mall::Step) -> Step {
+    let order = order(form).await?;
+    let options = [("true", "Put them back in stock"), ("false", "They cannot be sold again")];
+    let [restock] = form.ask(title, "", [Field::select("restock", "Returned goods", options)])?;
+    update(form, &order, step(restock.get()?))
+}
+
+pub(super) async fn refund_return(form: &mut Dialog<'_>) -> Step {
+    refund(form, "Refund the return", |restock| mall::Step::Refund { restock }).await
+}
+
+pub(super) async fn refund_order(form: &mut Dialog<'_>) -> Step {
+    refund(form, "Refund the whole order", |restock| mall::Step::RefundAll { restock }).await
+}
+
+pub(super) async fn keep_goods(form: &mut Dialog<'_>) -> Step {
+    let order = order(form).await?;
+    let [] = form.ask("Keep the goods", "You withdraw your return.", [])?;
+    update(form, &order, mall::Step::WithdrawReturn)
 }

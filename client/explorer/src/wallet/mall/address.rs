@@ -11,7 +11,7 @@ use crate::site::Visit;
 pub(crate) async fn page(
     visit: &Visit<'_>,
     id: u64,
-    secret: &AddressSecret,
+    secrets: &[AddressSecret],
     delete: bool,
 ) -> Result<Document> {
     let order = find(visit, id).await?.order;
@@ -31,7 +31,7 @@ pub(crate) async fn page(
         store.delete_address(&order.buyer, delivery).await.map(|_| gone())?
     } else if visit.viewer.accounts.contains(&order.merchant) {
         store
-            .address(&order, secret)
+            .address_with(&order, secrets)
             .await?
             .map_or_else(gone, |text| text.lines().map(Block::text).chain(form).collect())
     } else {

@@ -65,12 +65,24 @@ pub enum Act {
         /// be in the future, by at most [`MAX_AHEAD_MS`].
         at_ms: u64,
     },
+    /// Cancels the sender's scheduled transfer, and returns its units. `at_ms` is the time at which it is due.
+    Cancel {
+        /// The transaction that scheduled the transfer.
+        transaction: TransactionId,
+        /// Milliseconds since the Unix epoch.
+        at_ms: u64,
+    },
 }
 
 impl Act {
     /// Encodes the action as a transaction body.
     pub fn body(&self) -> Body {
         body(ASSETS_MODULE, self)
+    }
+
+    /// Decodes a body if it is an action of this module.
+    pub fn of(body: &Body) -> Option<Self> {
+        act_in(ASSETS_MODULE, body)
     }
 }
 
@@ -87,6 +99,7 @@ impl fmt::Display for Act {
                 write!(f, "{units} units of asset {asset} to {to}, later")
             }
             Self::Burn { asset, units } => write!(f, "{units} units of asset {asset} burnt"),
+            Self::Cancel { .. } => f.write_str("a scheduled transfer cancelled"),
         }
     }
 }
@@ -122,6 +135,9 @@ impl Action for Act {
                     time
                 )
             }
+            Self::Cancel { transaction, .. } => {
+                say!("[Cancel|Cancelled] the scheduled transfer {id}", id = transaction.0)
+            }
         }
     }
 
@@ -143,7 +159,7 @@ impl Action for Act {
         match self {
             Self::Transfer { outputs, .. } => outputs.into_iter().map(|(to, _)| to).collect(),
             Self::Issue { to, .. } | Self::Schedule { to, .. } => vec![to],
-            Self::Create { .. } | Self::Burn { .. } => Vec::new(),
+            Self::Create { .. } | Self::Cancel { .. } | Self::Burn { .. } => Vec::new(),
         }
     }
 
@@ -154,5 +170,9 @@ impl Action for Act {
     fn visibility(&self) -> Option<Visibility> {
         let Self::Transfer { outputs, .. } = self else { return None };
         Some(Visibility { audience: Audience::Auditors, is_batch: outputs.len() > 1 })
+    }
+
+    fn since(&self) -> u16 {
+        if matches!(self, Self::Cancel { .. }) { 4 } else { 0 }
     }
 }

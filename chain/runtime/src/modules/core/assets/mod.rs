@@ -1,12 +1,15 @@
 //! The assets module: creates assets, and issues, burns and transfers their units.
 
 mod action;
+mod error;
 
 use wmall_ledger::MAX_NAME;
 
 use self::action::AssetCreated;
 pub use self::action::{Act, MAX_AHEAD_MS, MAX_DECIMALS, MAX_OUTPUTS};
+use self::error::Error;
 use crate::modules::prelude::*;
+use crate::point::POINT;
 
 const SCHEDULED: &str = "scheduled";
 
@@ -21,6 +24,7 @@ impl Module for Assets {
     const NUMBER: u16 = ASSETS_MODULE;
     const NAME: &'static str = "assets";
     const SINCE: u16 = 1;
+    const ERRORS: &'static [ResultCode] = Error::ALL;
     const HAS_TOPICS: bool = true;
     const DUE_IS_BATCH: bool = false;
 
@@ -64,6 +68,9 @@ impl Module for Assets {
                 if units == 0 {
                     return Err(Code::OutOfBounds.into());
                 }
+                if context.protocol() >= 4 && context.get(&POINT, &()) == Some(asset) {
+                    return Err(Error::BackedAsset.into());
+                }
                 context.burn(&sender, asset, units)?;
             }
             Act::Schedule { asset, to, units, at_ms } => {
@@ -75,7 +82,20 @@ impl Module for Assets {
                 }
                 context.check_account(&to)?;
                 context.transfer((&sender, &scheduled()), asset, units)?;
-                context.schedule(Time(at_ms), encode(&(asset, to, units)));
+                let due = encode(&(asset, to, units));
+                if context.protocol() >= 4 {
+                    context.appoint(to);
+                    context.schedule_named(Priority::User, Time(at_ms), &(sender, context.id), due);
+                } else {
+                    context.schedule(Time(at_ms), due);
+                }
+            }
+            Act::Cancel { transaction, at_ms } => {
+                let due = context
+                    .cancel_named(Priority::User, Time(at_ms), &(sender, transaction))
+                    .filter(|_| context.time.0 < at_ms);
+                let (asset, _, units): Self::Due = decoded(&due.ok_or(Error::NotScheduled)?)?;
+                Self::run_due((asset, sender, units), context)?;
             }
         }
         Ok(())
@@ -83,6 +103,7 @@ impl Module for Assets {
 
     fn run_due(due: Self::Due, context: &mut Context<'_, '_>) -> Outcome {
         let (asset, to, units) = due;
+        let to = if context.is_suspended(&context.sender) { context.sender } else { to };
         let pot = context.pot(SCHEDULED);
         Ok(context.transfer((&pot, &to), asset, units)?)
     }

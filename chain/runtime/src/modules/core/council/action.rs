@@ -139,15 +139,19 @@ impl Action for Act {
         match self {
             Self::Membership { keys, .. } => {
                 say!("[Choose|Chose] a set of {count} validators", count = keys.len())
+                    .note("validators", Part::keys(keys))
             }
             Self::Parameters(_) => say!("Set the chain's parameters and fees"),
             Self::Upgrade { protocol, .. } => say!("[Activate|Activated] protocol {protocol}", protocol),
             Self::ModuleParameters(all) => {
-                let changes = all.iter().map(|(name, value)| message!("{name} to {value}", name, value));
+                let changes = all.iter().map(|(name, value)| {
+                    message!("{name} to {value}", name, value = parameter_value(name, *value))
+                });
                 say!("Set {changes}", changes = Part::list(changes))
             }
             Self::Permit { account, permitted: true } => {
                 say!("[Grant|Granted] a permit to {account}", account)
+                    .note("address", Part::Id(account.address()))
             }
             Self::Permit { account, .. } => say!("[Withdraw|Withdrew] the permit of {account}", account),
             Self::SpendFees { asset, to, units } => {
@@ -179,4 +183,16 @@ impl Action for Act {
     fn is_power(&self) -> bool {
         true
     }
+
+    fn is_protective(&self) -> bool {
+        matches!(self, Self::Permit { permitted: false, .. })
+    }
+}
+
+/// Returns a parameter's value with its description, which has the unit.
+fn parameter_value(name: &str, value: u64) -> Part {
+    let known = wmall_ledger::Runtime::parameters(&crate::Modules).iter().find(|known| known.name == name);
+    known.map_or(value.into(), |known| {
+        message!("{value} ({about})", value, about = Part::term(known.about)).into()
+    })
 }

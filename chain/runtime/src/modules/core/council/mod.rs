@@ -32,6 +32,7 @@ impl Module for Council {
     const HAS_DECISIONS: bool = true;
     const ERRORS: &'static [ResultCode] = Error::ALL;
 
+    const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&wmall_ledger::PREDECESSORS];
     type Act = Act;
     type Due = NoDue;
     type Event = ();

@@ -59,19 +59,11 @@ impl Act {
 #[schemars(rename = "IssuersEvent")]
 pub(crate) enum Event {
     /// An asset was created, or got its symbol.
-    Defined {
-        asset: AssetId,
-        symbol: String,
-    },
-    IssuerChanged {
-        asset: AssetId,
-        issuer: AccountId,
-    },
-    Frozen {
-        asset: AssetId,
-        account: AccountId,
-        frozen: bool,
-    },
+    Defined { asset: AssetId, symbol: String },
+    /// An asset has a new issuer.
+    IssuerChanged { asset: AssetId, issuer: AccountId },
+    /// An issuer has frozen or unfrozen an account.
+    Frozen { asset: AssetId, account: AccountId, frozen: bool },
 }
 
 impl Action for Act {

@@ -80,6 +80,7 @@ impl Module for Issuers {
             Act::SetIssuer { asset, issuer } => {
                 check_issuer(asset, context)?;
                 context.set_issuer(asset, issuer)?;
+                context.appoint(issuer);
                 Event::IssuerChanged { asset, issuer }
             }
             Act::Freeze { asset, account, frozen } => {

@@ -19,6 +19,39 @@ impl Module for Keys {
     type Section = NoSection;
 
     fn run(SetKeys { keys, threshold }: SetKeys, context: &mut Context<'_, '_>) -> Outcome {
-        context.set_keys(keys, threshold).map_err(|_| Code::BadKeys.into())
+        let account = context.sender;
+        let retires_a_key = context.protocol() >= 4
+            && context
+                .account(&account)
+                .is_some_and(|before| before.keys().0.iter().any(|key| !keys.contains(key)));
+        context.set_keys(keys, threshold).map_err(|_| Code::BadKeys)?;
+        if retires_a_key {
+            KeyReplaced { account, reader_key: None, address_key: None }.announce(context)
+        } else {
+            Ok(())
+        }
+    }
+}
+
+/// The request that tells modules to encrypt nothing more to an account's retired key.
+#[derive(Encode, Decode)]
+pub(crate) struct KeyReplaced {
+    pub(crate) account: AccountId,
+    /// The keys to encrypt to instead, if they are known.
+    pub(crate) reader_key: Option<[u8; 32]>,
+    pub(crate) address_key: Option<[u8; 32]>,
+}
+
+impl KeyReplaced {
+    pub(crate) fn announce(&self, context: &mut Context<'_, '_>) -> Outcome {
+        [PRIVATE_MODULE, MALL_MODULE].into_iter().try_for_each(|module| call(context, module, self))
+    }
+
+    pub(crate) fn received(caller: u16, request: &[u8]) -> Outcome<Self> {
+        if [KEYS_MODULE, RECOVERY_MODULE].contains(&caller) {
+            decoded(request)
+        } else {
+            Err(Fault::Forbidden.into())
+        }
     }
 }

@@ -34,6 +34,10 @@ pub enum Act {
     },
     /// A merchant removes a staff key.
     Dismiss { account: AccountId },
+    /// An account with a permit raises another account's allowance to `units`, within its daily quota.
+    Sponsor { account: AccountId, units: u32 },
+    /// A member ends its own membership. A merchant's deposit covers its points for the claim period.
+    Leave,
 }
 
 impl Act {
@@ -76,6 +80,10 @@ impl Action for Act {
                 say!("[Add|Added] {account} to the {right} staff", account, right = Part::term(right))
             }
             Self::Dismiss { account } => say!("[Remove|Removed] {account} from the staff", account),
+            Self::Sponsor { account, units } => {
+                say!("[Raise|Raised] the allowance of {account} to {units}", account, units)
+            }
+            Self::Leave => say!("[Leave|Left] the consortium"),
         }
     }
 
@@ -83,16 +91,28 @@ impl Action for Act {
         let (Self::Admit { account, .. }
         | Self::SetStatus { account, .. }
         | Self::Delegate { account, .. }
-        | Self::Dismiss { account }) = self;
+        | Self::Dismiss { account }
+        | Self::Sponsor { account, .. }) = self
+        else {
+            return Vec::new();
+        };
         vec![account]
     }
 
     fn since(&self) -> u16 {
         let is_new = |role: &Role| matches!(role, Role::Holder | Role::Community);
-        if matches!(self, Self::Admit { roles, .. } if roles.iter().any(is_new)) { 3 } else { 2 }
+        match self {
+            Self::Sponsor { .. } | Self::Leave | Self::Delegate { right: Right::Rates, .. } => 4,
+            Self::Admit { roles, .. } if roles.iter().any(is_new) => 3,
+            _ => 2,
+        }
     }
 
     fn electorate(&self) -> Option<Electorate> {
         matches!(self, Self::Admit { .. } | Self::SetStatus { .. }).then_some(Electorate::Seats)
+    }
+
+    fn is_protective(&self) -> bool {
+        matches!(self, Self::SetStatus { status: Status::Suspended, .. })
     }
 }

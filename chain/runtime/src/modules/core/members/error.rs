@@ -5,8 +5,8 @@ use crate::modules::prelude::*;
 errors! {
     pub(crate) enum Error;
     NotMember = 800, "not_member",
-        "the account is not a member; staff must name their merchant",
-        "`wmall member ls` lists the members";
+        "the account is not a member",
+        "`wmall member ls` lists the members; where a command has --merchant, staff must give it";
     WrongRole = 801, "wrong_role",
         "the member does not have the role that this action needs",
         "ask the council to admit the member with that role (`wmall member admit`)";
@@ -19,4 +19,7 @@ errors! {
     DailyLimit = 804, "daily_limit" as "daily_limit",
         "this exceeds the staff key's daily limit; the merchant can raise it",
         "`wmall member staff ls` shows the limit and today's use";
+    SponsorQuota = 805, "sponsor_quota",
+        "this exceeds the sponsor's daily quota (members.sponsor_quota)",
+        "grant less, or wait for the next UTC day";
 }

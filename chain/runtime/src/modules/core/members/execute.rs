@@ -4,8 +4,10 @@ use wmall_ledger::PERMITS;
 
 use super::action::{Event, NAME};
 use super::error::Error;
+use super::parameters::SPONSOR_QUOTA;
 use super::state::{
-    GRANTS, LAST_ID, MAX_MEMBER_NAME, MAX_STAFF, MEMBERS, Member, ROSTER, Right, Role, STAFF, Staff, Status,
+    GRANTS, LAST_ID, LEFT_MS, MAX_MEMBER_NAME, MAX_STAFF, MEMBERS, Member, ROSTER, Right, Role, SPONSORED,
+    STAFF, Staff, Status,
 };
 use crate::modules::prelude::*;
 
@@ -23,6 +25,9 @@ pub(crate) fn authorize(context: &Context<'_, '_>, merchant: &AccountId, right: 
     let member = member(context, merchant)?;
     let sender = context.sender;
     let may = sender == *merchant || member.staff(context, &sender).is_some_and(|staff| staff.right == right);
+    if may && sender != *merchant && context.protocol() >= 4 {
+        member.check_not_suspended()?;
+    }
     if may { Ok(member) } else { Err(Error::NoRight.into()) }
 }
 
@@ -56,9 +61,47 @@ fn release_permit(context: &mut Context<'_, '_>, account: &AccountId) -> Outcome
     Ok(())
 }
 
-fn save(context: &mut Context<'_, '_>, member: Member) {
+/// Freezes the account of a suspended member, and starts the claim period of a revoked one.
+fn enforce_status(context: &mut Context<'_, '_>, member: &Member) -> Outcome {
+    let now_ms = context.time.0;
+    if member.status == Status::Revoked {
+        context.put(&LEFT_MS, &member.account, &now_ms);
+    } else {
+        context.delete(&LEFT_MS, &member.account);
+    }
+    Ok(context.set_suspended(&member.account, member.status == Status::Suspended)?)
+}
+
+/// Applies the rules of protocol 4 to a page of members, from this id on.
+pub(super) fn migrate(context: &mut Context<'_, '_>, from: u32) -> Outcome {
+    let page = context.scan(&ROSTER, from.into()..=u32::MAX.into(), PAGE);
+    if page.len() == PAGE {
+        context.schedule_system(context.time, encode(&from.saturating_add(PAGE as u32)));
+    }
+    page.iter().try_for_each(|(_, account)| enforce_status(context, &member(context, account)?))
+}
+
+pub(super) fn sponsor(context: &mut Context<'_, '_>, account: &AccountId, units: u32) -> Outcome {
+    let sponsor = context.sender;
+    context.get(&PERMITS, &sponsor).ok_or(Fault::NotPermitted)?;
+    context.check_account(account)?;
+    require(context, units > 0, AMOUNT_RULE)?;
+    let granted = context.grant_allowance(account, units.into())?;
+    let (mut day, mut used) = context.get(&SPONSORED, &sponsor).unwrap_or_default();
+    if !count_today(&mut day, &mut used, context.time.0, granted, context.parameter(&SPONSOR_QUOTA)) {
+        return Err(Error::SponsorQuota.into());
+    }
+    context.put(&SPONSORED, &sponsor, &(day, used));
+    Ok(())
+}
+
+fn save(context: &mut Context<'_, '_>, member: Member) -> Outcome {
+    if context.protocol() >= 4 {
+        enforce_status(context, &member)?;
+    }
     context.put(&MEMBERS, &member.account, &member);
     emit(context, NAME, &Event::Member(member));
+    Ok(())
 }
 
 pub(super) fn admit(context: &mut Context<'_, '_>, mut member: Member) -> Outcome {
@@ -81,8 +124,7 @@ pub(super) fn admit(context: &mut Context<'_, '_>, mut member: Member) -> Outcom
         context.put(&LAST_ID, &(), &member.id);
         context.put(&ROSTER, &Position(member.id.into()), &member.account);
     }
-    save(context, member);
-    Ok(())
+    save(context, member)
 }
 
 /// Returns the suspended and revoked members among the first 4,096, which one transaction can read.
@@ -96,7 +138,10 @@ pub(crate) fn inactive(context: &Context<'_, '_>) -> Vec<AccountId> {
 }
 
 pub(super) fn set_status(context: &mut Context<'_, '_>, member: Member, status: Status) -> Outcome {
-    if member.status == Status::Revoked {
+    if member.status == Status::Revoked && status == Status::Suspended && context.protocol() >= 4 {
+        // Otherwise a thief could escape the freeze by leaving.
+        grant_permit(context, &member.account)?;
+    } else if member.status == Status::Revoked {
         return Err(context.reject(
             Error::MemberNotActive.into(),
             "the member is revoked; only a new admission changes that",
@@ -108,8 +153,7 @@ pub(super) fn set_status(context: &mut Context<'_, '_>, member: Member, status: 
         }
         release_permit(context, &member.account)?;
     }
-    save(context, Member { status, ..member });
-    Ok(())
+    save(context, Member { status, ..member })
 }
 
 pub(super) fn delegate(

@@ -3,6 +3,7 @@
 mod action;
 mod error;
 mod execute;
+mod parameters;
 mod query;
 mod state;
 
@@ -15,8 +16,8 @@ pub(crate) use self::execute::{active, authorize, inactive, member, spend};
 use self::execute::{admit, delegate, dismiss, set_status};
 use self::query::Query;
 pub use self::query::{Offices, offices};
-pub(crate) use self::state::ROSTER;
 use self::state::STAFF;
+pub(crate) use self::state::{LEFT_MS, ROSTER};
 pub use self::state::{MAX_MEMBER_NAME, MAX_STAFF, MEMBERS, Member, Right, Role, Staff, Status};
 use crate::modules::prelude::*;
 
@@ -27,11 +28,13 @@ impl Module for Members {
     const NAME: &'static str = NAME;
     const SINCE: u16 = 2;
     const HAS_DECISIONS: bool = true;
+    const PARAMETERS: &'static [ModuleParameter] = parameters::ALL;
     const ERRORS: &'static [ResultCode] = Error::ALL;
     const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&MEMBERS];
 
     type Act = Act;
-    type Due = NoDue;
+    /// The first member id that the migration has not reached.
+    type Due = u32;
     type Event = Event;
     type Query = Query;
     type Section = NoSection;
@@ -46,6 +49,12 @@ impl Module for Members {
             }
             Act::SetStatus { account, status } => set_status(context, member(context, &account)?, status),
             Act::Delegate { account, right, daily_limit } => delegate(context, account, right, daily_limit),
+            Act::Sponsor { account, units } => execute::sponsor(context, &account, units),
+            Act::Leave => {
+                let member = member(context, &context.sender)?;
+                member.check_not_suspended()?;
+                set_status(context, member, Status::Revoked)
+            }
             Act::Dismiss { account } => dismiss(context, &member(context, &context.sender)?, account),
         }
     }
@@ -63,5 +72,13 @@ impl Module for Members {
         }
         context.put(&STAFF, &merchant.staff_position(&staff.account), &staff);
         Ok(())
+    }
+
+    fn migration(from: u16) -> Option<Vec<u8>> {
+        (from < 4).then(|| encode(&1u32))
+    }
+
+    fn run_due(from: u32, context: &mut Context<'_, '_>) -> Outcome {
+        execute::migrate(context, from)
     }
 }

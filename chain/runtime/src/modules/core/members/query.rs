@@ -1,6 +1,6 @@
 //! Queries of the members module.
 
-use wmall_ledger::council;
+use wmall_ledger::{PERMITS, RESTRICTED, council};
 
 use super::state::{GRANTS, MAX_STAFF, MEMBERS, Member, ROSTER, Role, STAFF, Staff, Status};
 use crate::modules::prelude::*;
@@ -18,6 +18,8 @@ pub(crate) enum Query {
     Staff(AccountId),
     /// The merchants that an account works for, and whether it governs.
     Offices(AccountId),
+    /// What is left of an account's allowance, or null if it needs none.
+    Allowance(AccountId),
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -28,6 +30,7 @@ pub(crate) enum Response {
     Members(Vec<Member>),
     Staff(Vec<Staff>),
     Offices(Offices),
+    Allowance(Option<u64>),
 }
 
 /// What an account does for others.
@@ -73,7 +76,9 @@ impl ModuleQuery for Query {
     fn audience(&self) -> Audience {
         match *self {
             Self::Member(_) | Self::Members { .. } => Audience::Everyone,
-            Self::Staff(account) | Self::Offices(account) => Audience::Account(account),
+            Self::Staff(account) | Self::Allowance(account) | Self::Offices(account) => {
+                Audience::Account(account)
+            }
         }
     }
 
@@ -84,6 +89,11 @@ impl ModuleQuery for Query {
                 let accounts = page(state, &ROSTER, from.into()..=u32::MAX.into(), PAGE)?;
                 let members = accounts.iter().filter_map(|account| state.get(&MEMBERS, account).transpose());
                 Response::Members(members.collect::<Result<_, _>>()?)
+            }
+            Self::Allowance(account) => {
+                let is_needed = state.value(&RESTRICTED)? != 0 && state.get(&PERMITS, &account)?.is_none();
+                let left = if state.protocol()?.0 >= 4 { state.allowance(&account)? } else { 0 };
+                Response::Allowance(is_needed.then_some(left))
             }
             Self::Offices(account) => Response::Offices(offices(state, &account)?),
             Self::Staff(merchant) => Response::Staff(match state.get(&MEMBERS, &merchant)? {

@@ -12,6 +12,10 @@ pub const MEMBERS: Table<AccountId, Member> = Table::new(MEMBERS_MODULE, "member
 
 /// The members' accounts, by id.
 pub(crate) const ROSTER: Table<Position, AccountId> = Table::new(MEMBERS_MODULE, "roster");
+/// The time at which each revoked member left. Needs protocol 4.
+pub(crate) const LEFT_MS: Table<AccountId, u64> = Table::new(MEMBERS_MODULE, "left");
+/// The day of each sponsor's last grant, and its total on that day.
+pub(super) const SPONSORED: Table<AccountId, (u64, u64)> = Table::new(MEMBERS_MODULE, "sponsored");
 pub(super) const LAST_ID: Table<(), u32> = Table::new(MEMBERS_MODULE, "last-id");
 pub(super) const STAFF: Table<Position, Staff> = Table::new(MEMBERS_MODULE, "staff");
 /// For each account with a permit from this module: the number of grants, and whether it had a permit before.
@@ -60,6 +64,8 @@ pub enum Right {
     Till,
     /// Post rates, move the deposit and dispute statements.
     Finance,
+    /// Posts rates and sets the fee mode. Before protocol 4, `Finance` does that.
+    Rates,
 }
 
 /// A business that the council has admitted.

@@ -128,6 +128,10 @@ impl Action for Act {
             _ => 0,
         }
     }
+
+    fn is_exit(&self) -> bool {
+        matches!(self, Self::Capture { .. } | Self::Void { .. })
+    }
 }
 
 impl Referenced {

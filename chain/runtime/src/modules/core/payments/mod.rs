@@ -93,4 +93,10 @@ impl Module for Payments {
         let Event::Repeated(_) = event;
         Some(message!("The reference was used before, so nothing changed"))
     }
+
+    fn readers(key: &Key, state: Reader<'_>) -> Read<Vec<Audience>> {
+        let Some(at) = HOLDS.position_of(key) else { return Ok(Vec::new()) };
+        let parties = |Hold { terms, .. }| [terms.payer, terms.payee].map(Audience::Account).to_vec();
+        Ok(state.get(&HOLDS, &at)?.map_or(vec![Audience::Everyone], parties))
+    }
 }

@@ -30,6 +30,12 @@ pub(crate) enum Query {
         #[serde(with = "Decimal")]
         from: u64,
     },
+    /// An account's holds among the next 1000 open ones, and the id to continue from.
+    HoldsOf {
+        account: AccountId,
+        #[serde(with = "Decimal")]
+        from: u64,
+    },
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -38,6 +44,7 @@ pub(crate) enum Query {
 pub(crate) enum Response {
     Reference(Option<Referenced>),
     Holds(Vec<OpenHold>),
+    HoldsOf { holds: Vec<OpenHold>, next: Option<u64> },
 }
 
 impl ModuleQuery for Query {
@@ -45,7 +52,9 @@ impl ModuleQuery for Query {
 
     fn audience(&self) -> Audience {
         match *self {
-            Self::Reference { sender, .. } => Audience::Account(sender),
+            Self::HoldsOf { account: sender, .. } | Self::Reference { sender, .. } => {
+                Audience::Account(sender)
+            }
             Self::Holds { .. } => Audience::Auditors,
         }
     }
@@ -55,12 +64,18 @@ impl ModuleQuery for Query {
             Self::Reference { sender, reference } => {
                 Response::Reference(state.get(&REFERENCES, &(sender, reference))?)
             }
-            Self::Holds { from } => {
-                let open = |(id, hold): (Position, Hold)| OpenHold { id: id.0 as u64, terms: hold.terms };
-                Response::Holds(
-                    state.scan(&HOLDS, from.into()..=u64::MAX.into(), PAGE)?.into_iter().map(open).collect(),
-                )
+            Self::Holds { from } => Response::Holds(holds(state, from)?),
+            Self::HoldsOf { account, from } => {
+                let mut holds = holds(state, from)?;
+                let next = holds.last().filter(|_| holds.len() == PAGE).map(|last| last.id.saturating_add(1));
+                holds.retain(|hold| [hold.terms.payer, hold.terms.payee].contains(&account));
+                Response::HoldsOf { holds, next }
             }
         })
     }
+}
+
+fn holds(state: Reader<'_>, from: u64) -> Read<Vec<OpenHold>> {
+    let open = |(id, hold): (Position, Hold)| OpenHold { id: id.0 as u64, terms: hold.terms };
+    Ok(state.scan(&HOLDS, from.into()..=u64::MAX.into(), PAGE)?.into_iter().map(open).collect())
 }

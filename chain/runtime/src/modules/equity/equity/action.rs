@@ -60,8 +60,12 @@ impl Act {
 /// A scheduled action.
 #[derive(Encode, Decode)]
 pub(crate) enum Due {
-    Release { month: u32 },
+    Release {
+        month: u32,
+    },
     Split,
+    /// Stops the dividends of the modules' accounts that earned before protocol 4.
+    Migrate,
 }
 
 impl Action for Act {
@@ -100,5 +104,9 @@ impl Action for Act {
 
     fn electorate(&self) -> Option<Electorate> {
         matches!(self, Self::Spend { .. } | Self::SetCommittee(_)).then_some(Electorate::Weight)
+    }
+
+    fn is_exit(&self) -> bool {
+        matches!(self, Self::Claim)
     }
 }

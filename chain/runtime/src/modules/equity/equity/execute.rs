@@ -29,6 +29,9 @@ pub(super) fn create(context: &mut Context<'_, '_>, symbol: String, to: &Benefic
     context.set_terms(asset, &AssetTerms { symbol, cap: Some(WMALL_SUPPLY), freezable: false })?;
     let of_ledger = [fee_pot(), held(), crate::assets::scheduled()];
     context.open_stream(asset, &[&module_accounts().map(|(account, _)| account)[..], &of_ledger].concat())?;
+    if context.protocol() >= 4 {
+        exclude_modules(context)?;
+    }
     context.issue(&unreleased, asset, WMALL_SUPPLY)?;
     pay(context, &unreleased, &pot(REWARDS_MODULE, VALIDATORS), asset, Allocation::Validators.total())?;
     let accounts =
@@ -53,13 +56,13 @@ pub(super) fn release(context: &mut Context<'_, '_>, month: u32) -> Outcome {
     context.put(&GRANTS, &(), &grants);
     if month < LAST_MONTH {
         let month = month.saturating_add(3);
-        context.schedule(Time(months_after(listed_ms, month)), encode(&Due::Release { month }));
+        context.schedule_system(Time(months_after(listed_ms, month)), encode(&Due::Release { month }));
     }
     Ok(())
 }
 
 pub(super) fn schedule_split(context: &mut Context<'_, '_>) {
-    context.schedule(Time(after(context, &PERIOD)), encode(&Due::Split));
+    context.schedule_system(Time(after(context, &PERIOD)), encode(&Due::Split));
 }
 
 pub(super) fn list(context: &mut Context<'_, '_>) -> Outcome {
@@ -76,4 +79,9 @@ pub(super) fn list(context: &mut Context<'_, '_>) -> Outcome {
 pub(super) fn spend(context: &mut Context<'_, '_>, to: &AccountId, asset: AssetId, units: u64) -> Outcome {
     let treasury = context.pot(TREASURY);
     pay(context, &treasury, to, asset, units)
+}
+
+/// Stops the dividends of all accounts for which no key can sign.
+pub(super) fn exclude_modules(context: &mut Context<'_, '_>) -> Outcome {
+    Ok(crate::modules::accounts::all().iter().try_for_each(|(account, _)| context.set_idle(account))?)
 }

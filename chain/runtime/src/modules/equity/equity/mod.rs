@@ -59,6 +59,8 @@ impl Module for Equity {
     fn run_due(due: Self::Due, context: &mut Context<'_, '_>) -> Outcome {
         match due {
             Due::Release { month } => release(context, month),
+            Due::Migrate if context.get(&WMALL, &()).is_none() => Ok(()),
+            Due::Migrate => execute::exclude_modules(context),
             Due::Split => income::split(context).map(|()| schedule_split(context)),
         }
     }
@@ -85,5 +87,9 @@ impl Module for Equity {
         let is_covered =
             income.dividends.checked_sub(income.claimed).is_some_and(|open| funds >= open.into());
         Ok((!is_covered).then(|| "the dividends exceed their share of the income".into()))
+    }
+
+    fn migration(from: u16) -> Option<Vec<u8>> {
+        (from < 4).then(|| encode(&Due::Migrate))
     }
 }

@@ -47,6 +47,8 @@ pub enum Act {
         #[serde(with = "HexadecimalList")]
         connected: Vec<PublicKey>,
     },
+    /// Cancels a proposal that has passed and is not executed yet. It is a protective measure of the seats.
+    Cancel { proposal: u64 },
 }
 
 impl Act {
@@ -92,6 +94,7 @@ impl Action for Act {
             Self::Vote { proposal, approves: true } => say!("[Vote|Voted] for proposal {proposal}", proposal),
             Self::Vote { proposal, .. } => say!("[Vote|Voted] against proposal {proposal}", proposal),
             Self::Answer { roll_call, .. } => say!("[Answer|Answered] roll call {roll_call}", roll_call),
+            Self::Cancel { proposal } => say!("[Cancel|Cancelled] proposal {proposal}", proposal),
         }
     }
 
@@ -100,6 +103,18 @@ impl Action for Act {
     }
 
     fn electorate(&self) -> Option<Electorate> {
-        matches!(self, Self::SetGroup { .. }).then_some(Electorate::Seats)
+        matches!(self, Self::SetGroup { .. } | Self::Cancel { .. }).then_some(Electorate::Seats)
+    }
+
+    fn since(&self) -> u16 {
+        if matches!(self, Self::Cancel { .. }) { 4 } else { 0 }
+    }
+
+    fn is_protective(&self) -> bool {
+        matches!(self, Self::Cancel { .. })
+    }
+
+    fn is_exit(&self) -> bool {
+        matches!(self, Self::Lock { .. })
     }
 }

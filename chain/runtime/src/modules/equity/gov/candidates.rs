@@ -125,7 +125,8 @@ pub(super) fn is_seated(seats: &wmall_ledger::Seats, key: &PublicKey) -> bool {
 }
 
 /// Lists the sender as a candidate, or replaces its details, and locks what its stake lacks.
-pub(super) fn stand(context: &mut Context<'_, '_>, node: Node) -> Outcome {
+/// Returns whether the member has a seat under another key.
+pub(super) fn stand(context: &mut Context<'_, '_>, node: Node) -> Outcome<bool> {
     let member = active_sender(context)?.account;
     let stake = context.parameter(&STAKE);
     let mut all = candidates(context);
@@ -134,16 +135,21 @@ pub(super) fn stand(context: &mut Context<'_, '_>, node: Node) -> Outcome {
     locks::set(context, locked.max(stake))?;
     let candidate = Candidate { member, key: node.key, address: node.address, stake, is_retiring: false };
     let count = all.len();
+    let mut has_moved = false;
     match all.iter_mut().find(|known| known.member == member) {
         Some(known) if known.key != node.key && is_seated(&context.seats(), &known.key) => {
-            return Err(Error::AlreadyCandidate.into());
+            if context.protocol() < 4 || context.get(&OFFENDERS, &known.key).is_some() {
+                return Err(Error::AlreadyCandidate.into());
+            }
+            *known = candidate;
+            has_moved = true;
         }
         Some(known) => *known = candidate,
         None if count >= MAX_CANDIDATES => return Err(Error::TooManyCandidates.into()),
         None => all.push(candidate),
     }
     context.put(&CANDIDATES, &(), &all);
-    Ok(())
+    Ok(has_moved)
 }
 
 pub(super) fn retire(context: &mut Context<'_, '_>, is_meant: impl Fn(&Candidate) -> bool) -> Outcome {
@@ -168,4 +174,10 @@ pub(super) fn punish(context: &mut Context<'_, '_>, key: &PublicKey) -> Outcome<
     let Some(NodeOwner { member, stake }) = context.get(&NODES, key) else { return Ok(None) };
     let penalty = share(context, stake, &PENALTY);
     locks::slash(context, &member, penalty).map(|()| Some(member))
+}
+
+/// Whether a key's member has registered another key since. Needs protocol 4.
+pub(super) fn is_replaced(context: &Context<'_, '_>, key: &PublicKey) -> bool {
+    context.protocol() >= 4
+        && context.get(&NODES, key).is_some_and(|owner| context.get(&NODE_OF, &owner.member) != Some(*key))
 }

@@ -7,7 +7,7 @@ use super::candidates::candidates;
 use super::due::Due;
 use super::error::Error;
 use super::locks::{self, Lock};
-use super::parameters::{BALLOT, TERM};
+use super::parameters::{BALLOT, MIN_SUPPORT, TERM, TURNOUT};
 use super::rotation::MAX_SEATS;
 use crate::modules::prelude::*;
 
@@ -17,6 +17,12 @@ pub const ELECTION: Table<(), Election> = Table::new(GOV_MODULE, "election");
 pub const RANKING: Table<(), Vec<AccountId>> = Table::new(GOV_MODULE, "ranking");
 /// Each voter's last ballot: the election's number, the weight, and the candidates.
 const BALLOTS: Table<AccountId, (u32, u64, Vec<AccountId>)> = Table::new(GOV_MODULE, "election-ballots");
+/// The weight of the ballots in the open election. Like the tables below, it needs protocol 4.
+const CAST: Table<(), u64> = Table::new(GOV_MODULE, "election-turnout");
+/// The number of seats that the open election fills, if it is a by-election.
+const VACANCIES: Table<(), u8> = Table::new(GOV_MODULE, "vacancies");
+/// The number of seats of the term, including vacant ones.
+pub(super) const SIZE: Table<(), u8> = Table::new(GOV_MODULE, "size");
 
 /// An election.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
@@ -40,12 +46,15 @@ pub(super) fn open(context: &mut Context<'_, '_>) {
     let next_ms = after(context, &TERM).max(until_ms);
     context.put(&ELECTION, &(), &Election { number, from_ms, until_ms, next_ms, votes: Vec::new() });
     locks::keep_until(context, until_ms);
-    context.schedule(Time(until_ms), encode(&Due::CloseElection));
-    context.schedule(Time(next_ms), encode(&Due::OpenElection));
+    context.schedule_system(Time(until_ms), encode(&Due::CloseElection));
+    context.schedule_system(Time(next_ms), encode(&Due::OpenElection));
 }
 
 /// Replaces the ballot of the sender's voter.
 pub(super) fn vote(context: &mut Context<'_, '_>, chosen: Vec<AccountId>) -> Outcome {
+    if context.protocol() >= 4 {
+        locks::active_sender(context)?;
+    }
     let mut election =
         context.get(&ELECTION, &()).filter(|open| context.time.0 < open.until_ms).ok_or(Error::NoElection)?;
     let is_valid = chosen.len() <= MAX_SEATS && BTreeSet::from_iter(&chosen).len() == chosen.len();
@@ -64,6 +73,13 @@ pub(super) fn vote(context: &mut Context<'_, '_>, chosen: Vec<AccountId>) -> Out
         votes.entry(member).and_modify(|own| *own = own.saturating_add(others)).or_insert(others);
     }
     election.votes = votes.into_iter().filter(|(_, sum)| *sum > 0).collect();
+    if context.protocol() >= 4 {
+        context.put(
+            &CAST,
+            &(),
+            &context.get(&CAST, &()).unwrap_or(0).saturating_sub(earlier_weight).saturating_add(weight),
+        );
+    }
     context.put(&BALLOTS, &voter, &(election.number, weight, chosen));
     context.put(&ELECTION, &(), &election);
     Ok(())
@@ -71,13 +87,31 @@ pub(super) fn vote(context: &mut Context<'_, '_>, chosen: Vec<AccountId>) -> Out
 
 /// Ranks the candidates. A tie goes to the one that stood first.
 pub(super) fn close(context: &mut Context<'_, '_>) {
-    let votes = BTreeMap::from_iter(context.get(&ELECTION, &()).unwrap_or_default().votes);
+    let mut votes = BTreeMap::from_iter(context.get(&ELECTION, &()).unwrap_or_default().votes);
+    let mut vacancies = None;
+    if context.protocol() >= 4 {
+        // An election that was open at the upgrade has uncounted ballots.
+        let cast = votes.values().copied().chain(context.get(&CAST, &())).max().unwrap_or(0);
+        let has_turnout = cast >= share(context, locks::active_weight(context), &TURNOUT);
+        votes.retain(|_, own| has_turnout && *own >= share(context, cast, &MIN_SUPPORT));
+        vacancies = context.get(&VACANCIES, &());
+        context.delete(&CAST, &());
+        context.delete(&VACANCIES, &());
+    }
     let standing = candidates(context).into_iter().filter(|candidate| !candidate.is_retiring);
     let mut ranking =
         Vec::from_iter(standing.map(|candidate| candidate.member).filter(|id| votes.contains_key(id)));
     ranking.sort_by_key(|member| Reverse(votes.get(member)));
     let mut groups = BTreeSet::new();
+    let elected = vacancies.and_then(|_| context.get(&RANKING, &())).unwrap_or_default();
+    groups.extend(elected.iter().map(|member| Lock::of(context, member).voter(member)));
     ranking.retain(|member| groups.insert(Lock::of(context, member).voter(member)));
+    if let Some(count) = vacancies {
+        ranking.truncate(count.into());
+        ranking = [elected, ranking].concat();
+    } else if context.protocol() >= 4 && !ranking.is_empty() {
+        context.put(&SIZE, &(), &(ranking.len().max(context.seats().keys.len()) as u8));
+    }
     if !ranking.is_empty() {
         context.put(&RANKING, &(), &ranking);
     }
@@ -87,6 +121,36 @@ pub(super) fn close(context: &mut Context<'_, '_>) {
 pub(super) fn disqualify(context: &mut Context<'_, '_>, member: &AccountId) {
     if let Some(mut ranking) = context.get(&RANKING, &()) {
         ranking.retain(|ranked| ranked != member);
+        context.put(&RANKING, &(), &ranking);
+    }
+}
+
+/// Opens an election for vacant seats, unless it would overlap with another one.
+pub(super) fn open_by_election(context: &mut Context<'_, '_>, vacancies: usize) {
+    let from_ms = context.time.0;
+    let until_ms = after(context, &BALLOT);
+    let is_over = |last: &Election| {
+        last.until_ms < from_ms && context.get(&CAST, &()).is_none() && context.get(&VACANCIES, &()).is_none()
+    };
+    let Some(last) = context.get(&ELECTION, &()).filter(|last| is_over(last) && until_ms < last.next_ms)
+    else {
+        return;
+    };
+    context.put(
+        &ELECTION,
+        &(),
+        &Election { number: last.number.saturating_add(1), from_ms, until_ms, votes: Vec::new(), ..last },
+    );
+    context.put(&VACANCIES, &(), &(vacancies as u8));
+    locks::keep_until(context, until_ms);
+    context.schedule_system(Time(until_ms), encode(&Due::CloseElection));
+}
+
+/// Lets a member's new key take over its seat, also if nobody elected the member to it.
+pub(super) fn keep_seat(context: &mut Context<'_, '_>, member: AccountId) {
+    let mut ranking = context.get(&RANKING, &()).unwrap_or_default();
+    if !ranking.contains(&member) {
+        ranking.push(member);
         context.put(&RANKING, &(), &ranking);
     }
 }

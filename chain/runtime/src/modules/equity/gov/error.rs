@@ -44,4 +44,10 @@ errors! {
     NoSeat = 1612, "no_seat",
         "only the seats vote on a protocol matter, with the member's or the validator's key",
         "sign with the key of a member that has a seat";
+    ProposalCancelled = 1613, "proposal_cancelled",
+        "the seats have cancelled the proposal",
+        "propose it again";
+    NotCancellable = 1614, "not_cancellable",
+        "the proposal has not passed, or is no longer waiting for its execution",
+        "`wmall gov proposals` shows its stage";
 }

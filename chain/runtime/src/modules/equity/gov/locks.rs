@@ -18,6 +18,9 @@ pub const VOTERS: Table<AccountId, Voter> = Table::new(GOV_MODULE, "voters");
 pub(super) const TOTAL_WEIGHT: Table<(), u64> = Table::new(GOV_MODULE, "total-weight");
 /// The end of the last vote or election that has been opened.
 const VOTES_UNTIL: Table<(), u64> = Table::new(GOV_MODULE, "votes-until");
+/// The time and the units of each of a member's unlocks, from protocol 4 on.
+const UNLOCKS: Table<AccountId, Vec<(u64, u64)>> = Table::new(GOV_MODULE, "unlocks");
+const MAX_UNLOCKS: usize = 64;
 
 /// A member's WMALL in the module's account. All of it earns dividends.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
@@ -51,7 +54,7 @@ fn weight(context: &Context<'_, '_>, locked: u64) -> u64 {
 }
 
 /// Returns the part of the total weight that is due to members who cannot vote.
-pub(super) fn inactive_weight(context: &Context<'_, '_>) -> u64 {
+fn inactive_weight(context: &Context<'_, '_>) -> u64 {
     let mut voters = std::collections::BTreeMap::new();
     for member in members::inactive(context) {
         let lock = Lock::of(context, &member);
@@ -139,10 +142,22 @@ pub(super) fn set(context: &mut Context<'_, '_>, units: u64) -> Outcome {
     let pot = context.pot(LOCKS);
     let mut lock = Lock::of(context, &member);
     if let Some(less @ 1..) = lock.locked.checked_sub(units) {
+        let mut at_ms = after(context, &UNLOCK).max(context.get(&VOTES_UNTIL, &()).unwrap_or(0));
+        if context.protocol() >= 4 {
+            let mut all = waiting(context, &member, &lock);
+            require(
+                context,
+                all.len() < MAX_UNLOCKS,
+                "a member has at most 64 unlocks; wait until one has returned",
+            )?;
+            all.push((at_ms, less));
+            context.put(&UNLOCKS, &member, &all);
+        } else {
+            at_ms = at_ms.max(lock.unlock_ms);
+        }
         lock.unlocking = add(lock.unlocking, less)?;
-        lock.unlock_ms =
-            after(context, &UNLOCK).max(context.get(&VOTES_UNTIL, &()).unwrap_or(0)).max(lock.unlock_ms);
-        context.schedule(Time(lock.unlock_ms), encode(&Due::Unlock(member)));
+        lock.unlock_ms = at_ms.max(lock.unlock_ms);
+        context.schedule(Time(at_ms), encode(&Due::Unlock(member)));
     } else {
         active_sender(context)?;
         pay(context, &member, &pot, asset, units.saturating_sub(lock.locked))?;
@@ -154,11 +169,20 @@ pub(super) fn set(context: &mut Context<'_, '_>, units: u64) -> Outcome {
 pub(super) fn release(context: &mut Context<'_, '_>, member: &AccountId) -> Outcome {
     let lock = Lock::of(context, member);
     let pot = context.pot(LOCKS);
-    if context.time.0 < lock.unlock_ms {
+    let mut unlocking = 0;
+    if context.protocol() >= 4 {
+        let later = waiting(context, member, &lock);
+        unlocking = sum(later.iter().map(|(_, units)| *units)).min(lock.unlocking.into()) as u64;
+        if later.is_empty() {
+            context.delete(&UNLOCKS, member)
+        } else {
+            context.put(&UNLOCKS, member, &later)
+        }
+    } else if context.time.0 < lock.unlock_ms {
         return Ok(());
     }
-    pay(context, &pot, member, listed(context)?, lock.unlocking)?;
-    Lock { unlocking: 0, ..lock }.save(context, member)
+    pay(context, &pot, member, listed(context)?, lock.unlocking.saturating_sub(unlocking))?;
+    Lock { unlocking, ..lock }.save(context, member)
 }
 
 /// Burns up to `units` of a member's locked and unlocking WMALL.
@@ -178,4 +202,16 @@ pub(super) fn set_group(context: &mut Context<'_, '_>, member: &AccountId, group
     members::member(context, member)?;
     require(context, group.is_empty() || is_text(&group, 64), "a group's name has at most 64 bytes")?;
     Lock { group, ..Lock::of(context, member) }.save(context, member)
+}
+
+/// Returns the weight that can vote.
+pub(super) fn active_weight(context: &Context<'_, '_>) -> u64 {
+    context.get(&TOTAL_WEIGHT, &()).unwrap_or(0).saturating_sub(inactive_weight(context))
+}
+
+/// Returns the unlocks that are not due yet. Those from before protocol 4 share one date.
+fn waiting(context: &Context<'_, '_>, member: &AccountId, lock: &Lock) -> Vec<(u64, u64)> {
+    let mut all = context.get(&UNLOCKS, member).unwrap_or(vec![(lock.unlock_ms, lock.unlocking)]);
+    all.retain(|(at_ms, _)| context.time.0 < *at_ms);
+    all
 }

@@ -26,7 +26,8 @@ use self::error::Error;
 use self::execute::{hand_over, lock};
 pub use self::locks::{LOCKED, Lock, VOTERS, Voter};
 pub use self::proposals::{
-    InvalidMotion, MAX_MEASURES, MAX_TEXT, MAX_TITLE, Measure, Motion, PROPOSALS, Proposal, SeatVote, Stage,
+    InvalidMotion, MAX_MEASURES, MAX_TEXT, MAX_TITLE, Measure, Motion, PROPOSAL_FAILURES, PROPOSALS,
+    Proposal, SeatVote, Stage,
 };
 use self::query::Query;
 pub use self::query::{Association, Contender, VotingPower, association};
@@ -47,7 +48,7 @@ impl Module for Gov {
     const HAS_DECISIONS: bool = true;
     const ENACTS_PROPOSALS: bool = true;
     const PUBLIC_TABLES: &'static [&'static dyn AnyTable] =
-        &[&HANDED_OVER, &CANDIDATES, &ELECTION, &PROPOSALS];
+        &[&HANDED_OVER, &CANDIDATES, &ELECTION, &PROPOSALS, &PROPOSAL_FAILURES];
     type Act = Act;
     type Due = Due;
     type Event = Event;
@@ -57,13 +58,22 @@ impl Module for Gov {
     fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
         let sender = context.sender;
         match act {
-            Act::HandOver | Act::SetGroup { .. } if sender != council() => Err(Code::NotCouncil.into()),
+            Act::HandOver | Act::Cancel { .. } | Act::SetGroup { .. } if sender != council() => {
+                Err(Code::NotCouncil.into())
+            }
             Act::HandOver => hand_over(context),
             Act::SetGroup { member, group } => locks::set_group(context, &member, group),
             Act::Lock { units } => lock(context, units),
             Act::Answer { roll_call, connected } => roll_call::answer(context, roll_call, &connected),
             _ if !is_handed_over(context) => Err(Error::NoAssociation.into()),
-            Act::Stand(node) => candidates::stand(context, node),
+            Act::Cancel { proposal } => proposals::cancel(context, proposal),
+            Act::Stand(node) => {
+                let has_moved = candidates::stand(context, node)?;
+                if has_moved {
+                    elections::keep_seat(context, sender);
+                }
+                Ok(())
+            }
             Act::Retire => candidates::retire(context, |candidate| candidate.member == sender),
             Act::Follow(node) => candidates::follow(context, &node),
             Act::Elect { candidates } => elections::vote(context, candidates),
@@ -103,6 +113,20 @@ impl Module for Gov {
     }
 
     /// No fee can keep a validator from answering, proposing and voting.
+    fn launch(
+        _: NoSection,
+        _: &wmall_ledger::Genesis,
+        launch: &mut wmall_ledger::Launch<'_>,
+    ) -> Result<(), wmall_ledger::BadGenesis> {
+        // A successor's genesis decides how many seats it has.
+        launch.run(GOV_MODULE, |context| {
+            if context.protocol() >= 4 && is_handed_over(context) {
+                context.put(&elections::SIZE, &(), &(context.seats().keys.len() as u8));
+            }
+            Ok(())
+        })
+    }
+
     fn is_duty(_: &Unsigned) -> bool {
         true
     }

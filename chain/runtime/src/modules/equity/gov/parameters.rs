@@ -19,4 +19,9 @@ parameters! {
     DELAY = "gov.delay_s", 2 * DAY_S, (0, 30 * DAY_S), "Time from the end of a vote to the execution, in seconds";
     QUORUM = "gov.quorum_bps", 2000, (0, 6667),
         "The share of all voting weight that must vote on a community proposal, in basis points";
+    [since 4]
+    TURNOUT = "gov.turnout_bps", 2000, (0, 6667),
+        "The share of all voting weight that must vote in an election, in basis points";
+    MIN_SUPPORT = "gov.min_support_bps", 200, (0, 5000),
+        "The share of an election's turnout that a candidate needs, in basis points";
 }

@@ -1,14 +1,15 @@
 //! Proposals: a deposit, a vote, a delay, and then the execution of all measures or none, on the council's authority.
 
-use wmall_ledger::council;
+use wmall_ledger::{FAILED_ACTIONS, council};
 
-use super::candidates::{OFFENDERS, candidates};
+use super::candidates::{OFFENDERS, candidates, is_replaced};
 use super::due::Due;
 use super::error::Error;
 use super::locks::{self, TOTAL_WEIGHT, active_sender};
 use super::parameters::{DELAY, DEPOSIT, QUORUM, VOTING};
 use crate::council::Act as Decision;
 use crate::framework::module::Decree;
+use crate::framework::registry::action;
 use crate::modules::prelude::*;
 use crate::wmall::{PROPOSAL_DEPOSITS, listed, treasury};
 
@@ -25,6 +26,8 @@ const MAX_OPEN: (usize, usize) = (4, 64);
 
 /// All proposals, by id. Ids count up from 1.
 pub const PROPOSALS: Table<Position, Proposal> = Table::new(GOV_MODULE, "proposals");
+/// The result code of each proposal that has passed but was not executed. Needs protocol 4.
+pub const PROPOSAL_FAILURES: Table<Position, u16> = Table::new(GOV_MODULE, "failures");
 pub(super) const LAST_ID: Table<(), u64> = Table::new(GOV_MODULE, "last-proposal");
 /// The proposer of each proposal that is in its vote.
 const OPEN: Table<(), Vec<AccountId>> = Table::new(GOV_MODULE, "proposers");
@@ -151,7 +154,7 @@ impl Proposal {
 
     fn schedule_execution(&self, context: &mut Context<'_, '_>) {
         for due in [Due::Enact(self.id), Due::Review { proposal: self.id, due_ms: self.due_ms }] {
-            context.schedule(Time(self.due_ms), encode(&due));
+            context.schedule_system(Time(self.due_ms), encode(&due));
         }
     }
 }
@@ -176,6 +179,9 @@ fn check(context: &mut Context<'_, '_>, motion: &Motion) -> Outcome {
 /// Opens a vote. A validator's own key needs no deposit for a protocol matter, and has its own limit, so that neither
 /// parameters nor other proposals can keep the seats from deciding.
 pub(super) fn propose(context: &mut Context<'_, '_>, motion: Motion) -> Outcome<u64> {
+    if context.protocol() >= 4 && context.seats().key_of(&context.sender).is_none() {
+        active_sender(context)?;
+    }
     check(context, &motion)?;
     let proposer = context.sender;
     let mut open = context.get(&OPEN, &()).unwrap_or_default();
@@ -194,7 +200,7 @@ pub(super) fn propose(context: &mut Context<'_, '_>, motion: Motion) -> Outcome<
     let until_ms = after(context, &VOTING);
     let mut weight = context.get(&TOTAL_WEIGHT, &()).unwrap_or(0);
     if context.protocol() >= 4 && motion.electorate == Electorate::Weight {
-        weight = weight.saturating_sub(locks::inactive_weight(context));
+        weight = locks::active_weight(context);
     }
     let quorum = weight.saturating_mul(context.parameter(&QUORUM));
     let mut proposal = Proposal {
@@ -217,7 +223,7 @@ pub(super) fn propose(context: &mut Context<'_, '_>, motion: Motion) -> Outcome<
     }
     proposal.save(context);
     context.put(&LAST_ID, &(), &id);
-    context.schedule(Time(until_ms), encode(&Due::Tally(id)));
+    context.schedule_named(Priority::System, Time(until_ms), &id, encode(&Due::Tally(id)));
     Ok(id)
 }
 
@@ -234,11 +240,21 @@ pub(super) fn vote(context: &mut Context<'_, '_>, id: u64, approves: bool) -> Ou
             || candidates(context).into_iter().find(|known| known.member == sender).map(|known| known.key);
         let key = seats.key_of(&sender).copied().or_else(of_member);
         let key = key
-            .filter(|key| seats.keys.contains(key) && context.get(&OFFENDERS, key).is_none())
+            .filter(|key| {
+                seats.keys.contains(key)
+                    && !is_replaced(context, key)
+                    && context.get(&OFFENDERS, key).is_none()
+            })
             .ok_or(Error::NoSeat)?;
         proposal.seats.retain(|vote| vote.key != key);
         proposal.seats.push(SeatVote { key, approves });
         proposal.count_seats(context);
+        if context.protocol() >= 4 && proposal.yes >= proposal.needed && proposal.motion.is_protective() {
+            context.cancel_named(Priority::System, Time(proposal.until_ms), &id);
+            proposal.until_ms = context.time.0;
+            proposal.due_ms = context.time.0;
+            context.schedule_system(context.time, encode(&Due::Tally(id)));
+        }
     } else {
         let (voter, weight) = locks::weigh(context, proposal.from_ms)?;
         if let Some((approved, weight)) = context.get(&BALLOTS, &(id, voter)) {
@@ -256,6 +272,9 @@ pub(super) fn vote(context: &mut Context<'_, '_>, id: u64, approves: bool) -> Ou
 /// Ends a vote. The deposit goes to the treasury if too few took part, and otherwise returns.
 pub(super) fn tally(context: &mut Context<'_, '_>, id: u64) -> Outcome {
     let mut proposal = Proposal::load(context, id)?;
+    if proposal.stage != Stage::Voting {
+        return Ok(());
+    }
     let mut open = context.get(&OPEN, &()).unwrap_or_default();
     open.swap_remove(open.iter().position(|other| *other == proposal.proposer).ok_or(Code::Malformed)?);
     context.put(&OPEN, &(), &open);
@@ -280,6 +299,9 @@ pub(super) fn tally(context: &mut Context<'_, '_>, id: u64) -> Outcome {
 /// Executes a proposal's measures, and starts the epoch that parameters wait for.
 pub(super) fn enact(context: &mut Context<'_, '_>, id: u64) -> Outcome {
     let mut proposal = Proposal::load(context, id)?;
+    if proposal.stage != Stage::Passed {
+        return Ok(());
+    }
     let needs_epoch = proposal.motion.measures.iter().any(Measure::needs_epoch);
     if needs_epoch && context.seats().next.is_some() {
         proposal.due_ms = context.time.plus(2000).0;
@@ -304,6 +326,12 @@ pub(super) fn review(context: &mut Context<'_, '_>, id: u64, due_ms: u64) -> Out
     let proposal = Proposal::load(context, id)?;
     if (proposal.stage, proposal.due_ms) == (Stage::Passed, due_ms) {
         Proposal { stage: Stage::Failed, ..proposal }.save(context);
+        let failures = if context.protocol() >= 4 { context.get(&FAILED_ACTIONS, &()) } else { None };
+        if let Some(failed) =
+            failures.iter().flatten().rfind(|failed| failed.body == body(GOV_MODULE, &Due::Enact(id)))
+        {
+            context.put(&PROPOSAL_FAILURES, &Position(id.into()), &failed.code);
+        }
     }
     Ok(())
 }
@@ -341,4 +369,23 @@ impl Motion {
             measures: decisions.into_iter().map(Into::into).collect(),
         })
     }
+
+    /// Whether the motion applies as soon as two thirds of the seats agree, from protocol 4 on.
+    pub fn is_protective(&self) -> bool {
+        !self.measures.is_empty()
+            && self
+                .measures
+                .iter()
+                .all(|measure| action(&measure.body()).is_some_and(|action| action.is_protective()))
+    }
+}
+
+pub(super) fn cancel(context: &mut Context<'_, '_>, id: u64) -> Outcome {
+    let proposal = Proposal::load(context, id)
+        .ok()
+        .filter(|found| found.stage == Stage::Passed)
+        .ok_or(Error::NotCancellable)?;
+    context.put(&PROPOSAL_FAILURES, &Position(id.into()), &(Error::ProposalCancelled as u16));
+    Proposal { stage: Stage::Rejected, ..proposal }.save(context);
+    Ok(())
 }

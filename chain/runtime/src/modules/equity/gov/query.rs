@@ -63,6 +63,8 @@ pub(crate) enum Query {
     Power(AccountId),
     /// Up to 25 proposals, starting at an id.
     Proposals { from: u64 },
+    /// The result code of a proposal that passed but was not executed.
+    Failure(u64),
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -72,6 +74,7 @@ pub(crate) enum Response {
     Association(Association),
     Power(VotingPower),
     Proposals(Vec<Proposal>),
+    Failure(Option<u16>),
 }
 
 /// Returns the seats, the candidates and the election.
@@ -116,7 +119,7 @@ impl ModuleQuery for Query {
 
     fn audience(&self) -> Audience {
         match *self {
-            Self::Association | Self::Proposals { .. } => Audience::Everyone,
+            Self::Association | Self::Failure(_) | Self::Proposals { .. } => Audience::Everyone,
             Self::Power(account) => Audience::Account(account),
         }
     }
@@ -124,6 +127,9 @@ impl ModuleQuery for Query {
     fn run(self, state: Reader<'_>) -> Result<Response, StateError> {
         Ok(match self {
             Self::Association => Response::Association(association(state)?),
+            Self::Failure(id) => {
+                Response::Failure(state.get(&proposals::PROPOSAL_FAILURES, &Position(id.into()))?)
+            }
             Self::Power(member) => {
                 let lock = state.get(&LOCKED, &member)?.unwrap_or_default();
                 let weight = state.get(&VOTERS, &lock.voter(&member))?.map_or(0, |voter| voter.weight);

@@ -3,9 +3,11 @@
 
 use wmall_rbft::MAX_VALIDATORS;
 
-use super::candidates::{CANDIDATES, Candidate, MAX_CANDIDATES, NODES, OFFENDERS, candidates, is_seated};
+use super::candidates::{
+    CANDIDATES, Candidate, MAX_CANDIDATES, NODES, OFFENDERS, candidates, is_replaced, is_seated,
+};
 use super::due::Due;
-use super::elections::RANKING;
+use super::elections::{self, RANKING, SIZE};
 use super::error::Error;
 use super::parameters::{INTERVAL, SEATS};
 use super::rotation::{Incumbent, MIN_SEATS, next_seats};
@@ -67,8 +69,8 @@ pub(super) fn listed(seats: &[PublicKey], candidates: &[Candidate]) -> Vec<Publi
 pub(super) fn open(context: &mut Context<'_, '_>, number: u64) {
     context.put(&ROLL_CALL, &(), &RollCall { number, ..RollCall::default() });
     let next = Time(after(context, &INTERVAL));
-    context.schedule(context.time.plus(ANSWER_MS).min(next), encode(&Due::CloseRollCall));
-    context.schedule(next, encode(&Due::OpenRollCall(number.saturating_add(1))));
+    context.schedule_system(context.time.plus(ANSWER_MS).min(next), encode(&Due::CloseRollCall));
+    context.schedule_system(next, encode(&Due::OpenRollCall(number.saturating_add(1))));
 }
 
 pub(super) fn answer(context: &mut Context<'_, '_>, number: u64, connected: &[PublicKey]) -> Outcome {
@@ -118,7 +120,7 @@ pub(super) fn rotate(context: &mut Context<'_, '_>, seats: Vec<PublicKey>) {
     }
     // Another change is pending. Waiting for the next roll call would let a validator keep its seat by timing its rejoins.
     if context.seats().next.is_some() {
-        context.schedule(context.time.plus(2000), encode(&Due::Rotate(seats)));
+        context.schedule_system(context.time.plus(2000), encode(&Due::Rotate(seats)));
         return;
     }
     let all = candidates(context);
@@ -131,7 +133,10 @@ pub(super) fn rotate(context: &mut Context<'_, '_>, seats: Vec<PublicKey>) {
     };
     let incumbent = |key: &PublicKey| {
         let has_left = all.iter().any(|candidate| candidate.key == *key && !is_eligible(candidate));
-        let is_unfit = has_left || misses(key) >= MAX_MISSES || context.get(&OFFENDERS, key).is_some();
+        let is_unfit = has_left
+            || is_replaced(context, key)
+            || misses(key) >= MAX_MISSES
+            || context.get(&OFFENDERS, key).is_some();
         Incumbent { key: *key, is_present: misses(key) == 0, is_unfit }
     };
     let current = Vec::from_iter(seats.iter().map(incumbent));
@@ -141,7 +146,26 @@ pub(super) fn rotate(context: &mut Context<'_, '_>, seats: Vec<PublicKey>) {
         ranking.iter().flatten().filter_map(|member| all.iter().find(|known| known.member == *member));
     let winners =
         Vec::from_iter(ranked.filter(|known| is_eligible(known)).map(|known| known.key).filter(is_running));
-    let size = ranking.map_or(seats.len(), |ranking| ranking.len().min(context.parameter(&SEATS) as usize));
+    let size = if context.protocol() >= 4 {
+        let ranking = ranking.unwrap_or_default();
+        let size = context.get(&SIZE, &()).map_or(ranking.len().max(seats.len()), usize::from);
+        let has_challenger = all.iter().any(|known| {
+            !ranking.contains(&known.member)
+                && !seats.contains(&known.key)
+                && is_running(&known.key)
+                && is_eligible(known)
+        });
+        context.put(&SIZE, &(), &(size as u8));
+        let size = size.min(context.parameter(&SEATS) as usize);
+        let keeping = current.iter().filter(|seat| !seat.is_unfit && !winners.contains(&seat.key)).count();
+        let vacancies = size.saturating_sub(keeping).saturating_sub(winners.len());
+        if vacancies > 0 && has_challenger {
+            elections::open_by_election(context, vacancies);
+        }
+        size
+    } else {
+        ranking.map_or(seats.len(), |ranking| ranking.len().min(context.parameter(&SEATS) as usize))
+    };
     let Some(keys) = next_seats(&current, &winners, size.max(MIN_SEATS)) else { return };
     for newcomer in all.iter().filter(|known| keys.contains(&known.key) && !seats.contains(&known.key)) {
         context.set_address(&newcomer.key, &newcomer.address);

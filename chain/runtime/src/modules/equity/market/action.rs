@@ -125,4 +125,13 @@ impl Action for Act {
     fn cosigner(&self) -> Option<AccountId> {
         if let Self::Swap { with, .. } = self { Some(*with) } else { None }
     }
+
+    fn is_exit(&self) -> bool {
+        matches!(
+            self,
+            Self::Cancel { .. }
+                | Self::TradeWithTreasury { side: Side::Sell, .. }
+                | Self::Place { terms: Terms { side: Side::Sell, .. }, .. }
+        )
+    }
 }

@@ -84,15 +84,18 @@ fn settle(
 pub(super) fn run(context: &mut Context<'_, '_>, asset: AssetId) -> Outcome {
     let mut pair = Pair { auction_ms: None, ..Pair::load(context, asset)? };
     let sides = [Side::Buy, Side::Sell].map(|side| context.scan(&ORDERS, side_of(asset, side), MAX_SIDE));
-    let open =
-        sides.into_iter().flatten().map(|(_, order)| order).filter(|order| context.time.0 < order.until_ms);
+    let open = sides
+        .into_iter()
+        .flatten()
+        .map(|(_, order)| order)
+        .filter(|order| context.time.0 < order.until_ms && !context.is_suspended(&order.owner));
     let orders = Vec::from_iter(open);
     let quote = |order: &Order| {
         let terms = order.terms;
         Quote { is_bid: terms.side == Side::Buy, price: terms.price, units: terms.units, lot: order.lot() }
     };
     let quotes = Vec::from_iter(orders.iter().map(quote).chain(buyback(context, asset, &pair)));
-    if let Some((price, fills)) = clear(&quotes) {
+    if let Some((price, fills)) = clear(&quotes, context.protocol()) {
         let bought_back = fills.get(orders.len()).copied().unwrap_or(0);
         let trades = Vec::from_iter(orders.into_iter().zip(fills).filter(|(_, units)| *units > 0));
         let sales = trades.iter().filter(|(order, _)| order.terms.side == Side::Sell);

@@ -174,7 +174,7 @@ impl Pair {
         if self.auction_ms.is_none_or(|at_ms| at_ms <= context.time.0) {
             let interval = context.parameter(&INTERVAL).saturating_mul(1000);
             let at_ms = context.time.plus(1).0.checked_next_multiple_of(interval).unwrap_or(u64::MAX);
-            context.schedule(Time(at_ms), encode(&Due::Auction(asset)));
+            context.schedule_system(Time(at_ms), encode(&Due::Auction(asset)));
             self.auction_ms = Some(at_ms);
         }
     }
@@ -183,6 +183,7 @@ impl Pair {
     pub(super) fn remove(&mut self, context: &mut Context<'_, '_>, order: &Order) {
         context.delete(&OWN_ORDERS, &own_place(&order.owner, order.id));
         context.delete(&ORDERS, &order.position());
+        context.cancel_named(Priority::User, Time(order.until_ms), &order.id);
         *self.count(order.terms.side) = self.count(order.terms.side).saturating_sub(1);
     }
 
@@ -213,11 +214,14 @@ fn check(context: &mut Context<'_, '_>, terms: &Terms, decimals: u8, valid_for_m
 /// large as the one that leaves, and must take part in the next auction, so that it cannot empty the book for free.
 fn displace(context: &mut Context<'_, '_>, pair: &mut Pair, order: &mut Order) -> Outcome {
     order.firm_ms = pair.auction_ms.filter(|at_ms| *at_ms < order.until_ms).ok_or(Error::BookFull)?;
+    // Before protocol 4, an order displaces only one that is no larger.
     let held =
         |terms: &Terms| if terms.side == Side::Buy { terms.funds(pair.decimals) } else { Some(terms.units) };
     let all = context.scan(&ORDERS, side_of(order.terms.asset, order.terms.side), MAX_SIDE);
-    let smaller =
-        all.into_iter().map(|(_, other)| other).filter(|other| held(&other.terms) <= held(&order.terms));
+    let smaller = all
+        .into_iter()
+        .map(|(_, other)| other)
+        .filter(|other| context.protocol() >= 4 || held(&other.terms) <= held(&order.terms));
     let worst =
         smaller.max_by_key(Order::rank).filter(|worst| worst.rank() > order.rank()).ok_or(Error::BookFull)?;
     pair.withdraw(context, &worst)
@@ -249,7 +253,7 @@ pub(super) fn place(context: &mut Context<'_, '_>, terms: Terms, valid_for_ms: u
     }
     context.put(&OWN_ORDERS, &own_place(&owner, id), &order.position().0);
     context.put(&ORDERS, &order.position(), &order);
-    context.schedule(Time(until_ms), encode(&Due::Expire(order.position().0)));
+    context.schedule_named(Priority::User, Time(until_ms), &id, encode(&Due::Expire(order.position().0)));
     *pair.count(terms.side) = pair.count(terms.side).saturating_add(1);
     context.put(&PAIRS, &terms.asset, &pair);
     Ok(())

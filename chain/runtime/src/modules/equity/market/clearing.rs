@@ -16,7 +16,7 @@ pub(crate) struct Quote {
 
 /// Returns the price that trades the most units, with these units. Among such prices it takes those with the smallest
 /// surplus, and then the middle of them.
-fn price_of(quotes: &[Quote]) -> Option<(u64, u128)> {
+fn price_of(quotes: &[Quote], protocol: u16) -> Option<(u64, u128)> {
     let mut by_price = Vec::from_iter(quotes);
     by_price.sort_by_key(|quote| quote.price);
     let total = |quotes: &[&Quote], is_bid: bool| {
@@ -27,18 +27,30 @@ fn price_of(quotes: &[Quote]) -> Option<(u64, u128)> {
     let mut levels = Vec::new();
     for level in by_price.chunk_by(|one, other| one.price == other.price) {
         supply = supply.saturating_add(total(level, false));
-        levels.push((level.first()?.price, (demand.min(supply), Reverse(demand.abs_diff(supply)))));
+        levels.push((
+            level.first()?.price,
+            (demand.min(supply), Reverse(demand.abs_diff(supply))),
+            demand.cmp(&supply),
+        ));
         demand = demand.saturating_sub(total(level, true));
     }
-    let best = levels.iter().map(|(_, merit)| *merit).max().filter(|(units, _)| *units > 0)?;
-    levels.retain(|(_, merit)| *merit == best);
-    Some((levels.first()?.0.midpoint(levels.last()?.0), best.0))
+    let best = levels.iter().map(|(_, merit, _)| *merit).max().filter(|(units, _)| *units > 0)?;
+    levels.retain(|(_, merit, _)| *merit == best);
+    let (lowest, _, surplus_below) = *levels.first()?;
+    let (highest, _, surplus_above) = *levels.last()?;
+    // From protocol 4 on, the side that is left with units at every such price competes for the trade.
+    let price = match protocol {
+        4.. if surplus_below.is_lt() => lowest,
+        4.. if surplus_above.is_gt() => highest,
+        _ => lowest.midpoint(highest),
+    };
+    Some((price, best.0))
 }
 
 /// Returns the price, and the units that each quote trades. Better prices trade first, and quotes with the same price
 /// share in proportion. Returns `None` if no bid reaches an ask.
-pub(crate) fn clear(quotes: &[Quote]) -> Option<(u64, Vec<u64>)> {
-    let (price, volume) = price_of(quotes)?;
+pub(crate) fn clear(quotes: &[Quote], protocol: u16) -> Option<(u64, Vec<u64>)> {
+    let (price, volume) = price_of(quotes, protocol)?;
     let mut fills = vec![0u64; quotes.len()];
     for is_bid in [true, false] {
         let mut side =

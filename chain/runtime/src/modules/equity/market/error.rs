@@ -11,14 +11,13 @@ errors! {
         "an account has at most 16 open orders, and a market maker 128",
         "cancel one first";
     BookFull = 1502, "book_full",
-        "this side of the book is full; an order must be better and as large as one in it, and outlast the next \
-         auction",
-        "improve the price, the amount or the validity; `wmall market book` shows the book";
+        "this side of the book is full; an order must beat the worst one in it, and outlast the next auction",
+        "improve the price or the validity; `wmall market book` shows the book";
     UnknownMarketOrder = 1503, "unknown_market_order",
         "the sender has no such open order; it may have traded, expired or been displaced",
         "`wmall market orders` lists the open orders";
     NoOffer = 1504, "no_offer",
-        "the treasury has made no offer, or WMALL has not traded for a day",
+        "the treasury has made no offer, or WMALL has traded too little for a day",
         "place an order on the market instead";
     OfferExhausted = 1505, "offer_exhausted",
         "this exceeds the treasury's daily limit or its funds",

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::book::{MAX_ORDERS, MAX_SIDE, ORDERS, OWN_ORDERS, Order, PAIRS, Side, orders_of, side_of};
 use super::parameters::MARGIN;
-use super::treasury::{self, AUCTIONS, Auction, OFFER, RECENT, USED};
+use super::treasury::{self, AUCTIONS, Auction, OFFER, USED};
 use crate::exchange::Price;
 use crate::modules::prelude::*;
 use crate::point::POINT;
@@ -91,7 +91,9 @@ fn treasury_quote(state: Reader<'_>, side: Side, at_ms: u64) -> Result<TreasuryQ
         return Ok(TreasuryQuote { price: None, left_today: 0 });
     };
     let pair = state.get(&PAIRS, &asset)?.unwrap_or_default();
-    let recent = page(state, &AUCTIONS, treasury::last(asset, &pair, RECENT), PAGE)?;
+    let protocol = state.protocol()?.0;
+    let recent = page(state, &AUCTIONS, treasury::last(asset, &pair, treasury::window(protocol)), PAGE)?;
+    let recent = treasury::references(&state, protocol, recent, at_ms)?;
     let used = state.get(&USED, &side)?.filter(|(day, _)| *day == at_ms / DAY_MS).map_or(0, |(_, used)| used);
     let price = offer.price(side, &recent, at_ms, state.module_parameter(&MARGIN)?.0);
     let given = if side == Side::Buy { Some(asset) } else { state.get(&POINT, &())? };

@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 
 use super::book::{Pair, Side};
 use super::error::Error;
-use super::parameters::MARGIN;
+use super::parameters::{MARGIN, MIN_VOLUME};
 use crate::exchange::{Price, within_limit};
 use crate::modules::prelude::*;
 use crate::point::point;
@@ -57,12 +57,41 @@ pub(super) fn last(asset: AssetId, pair: &Pair, count: u64) -> RangeInclusive<u1
         ..=position(asset.0, pair.auctions.into()).0
 }
 
-pub(super) fn recent(context: &Context<'_, '_>, asset: AssetId, pair: &Pair) -> Vec<Auction> {
-    context
-        .scan(&AUCTIONS, last(asset, pair, RECENT), RECENT as usize)
-        .into_iter()
-        .map(|(_, found)| found)
-        .collect()
+/// Returns the number of auctions that [`references`] needs.
+pub(super) fn window(protocol: u16) -> u64 {
+    if protocol >= 4 { 256 } else { RECENT }
+}
+
+/// Returns the prices that the treasury and the buyback follow. From protocol 4 on, that is the mean of the last day
+/// weighted by volume, if the volume is large enough.
+pub(super) fn references(
+    state: &impl Source,
+    protocol: u16,
+    mut auctions: Vec<Auction>,
+    now_ms: u64,
+) -> Read<Vec<Auction>> {
+    if protocol < 4 {
+        return Ok(auctions);
+    }
+    auctions.retain(|auction| now_ms.saturating_sub(auction.time_ms) <= DAY_MS);
+    let volume = sum(auctions.iter().map(|auction| auction.units));
+    let value = auctions
+        .iter()
+        .map(|auction| u128::from(auction.price).saturating_mul(auction.units.into()))
+        .fold(0, u128::saturating_add);
+    let mean = Auction {
+        time_ms: now_ms,
+        price: value.checked_div(volume).unwrap_or(0) as u64,
+        units: volume as u64,
+    };
+    Ok(Vec::from_iter((volume >= state.value(&MIN_VOLUME)?.into()).then_some(mean)))
+}
+
+fn recent(context: &Context<'_, '_>, asset: AssetId, pair: &Pair) -> Vec<Auction> {
+    let count = window(context.protocol());
+    let found =
+        context.scan(&AUCTIONS, last(asset, pair, count), count as usize).into_iter().map(|(_, found)| found);
+    references(context, context.protocol(), found.collect(), context.time.0).unwrap_or_default()
 }
 
 fn raised(price: u64, bps: u64) -> u64 {
@@ -90,10 +119,11 @@ impl Offer {
 /// Returns the buyback's limit price. There is none before the first trade.
 pub(super) fn buyback_price(context: &Context<'_, '_>, asset: AssetId, pair: &Pair) -> Option<u64> {
     let lowest = recent(context, asset, pair).iter().map(|auction| auction.price).min()?;
-    Some(
-        raised(lowest, context.parameter(&MARGIN))
-            .min(context.get(&OFFER, &()).map_or(u64::MAX, |offer| offer.ceiling)),
-    )
+    let price = raised(lowest, context.parameter(&MARGIN));
+    match context.get(&OFFER, &()) {
+        Some(offer) => Some(price.min(offer.ceiling)),
+        None => (context.protocol() < 4).then_some(price),
+    }
 }
 
 /// The sender buys `units` of WMALL from the treasury or sells them to it, within `limit` units of POINT.

@@ -86,4 +86,12 @@ impl Action for Act {
             _ => None,
         }
     }
+
+    fn is_exit(&self) -> bool {
+        matches!(self, Self::Claim)
+    }
+
+    fn is_appointed_duty(&self) -> bool {
+        matches!(self, Self::Report { .. })
+    }
 }

@@ -13,7 +13,7 @@ pub(super) fn begin(context: &mut Context<'_, '_>, number: u32) {
     let from_ms = context.time.0;
     let until_ms = after(context, &PERIOD);
     context.put(&OPEN_PERIOD, &(), &Period { number, from_ms, until_ms, ..Period::default() });
-    context.schedule(Time(until_ms), encode(&Due::Close));
+    context.schedule_system(Time(until_ms), encode(&Due::Close));
 }
 
 pub(super) fn close(context: &mut Context<'_, '_>) -> Outcome {
@@ -25,7 +25,7 @@ pub(super) fn close(context: &mut Context<'_, '_>) -> Outcome {
     begin(context, period.number.saturating_add(1));
     // The payment has its own limit of work, and cannot stop the periods.
     if let Some(period @ 1..) = period.number.checked_sub(1) {
-        context.schedule(context.time, encode(&Due::PayStorage { period }));
+        context.schedule_system(context.time, encode(&Due::PayStorage { period }));
     }
     Ok(())
 }

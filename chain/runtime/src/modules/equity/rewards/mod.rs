@@ -61,7 +61,7 @@ impl Module for Rewards {
         match due {
             Due::Day => {
                 if let Some(next_ms) = validators::pay_day(context)? {
-                    context.schedule(Time(next_ms), encode(&Due::Day));
+                    context.schedule_system(Time(next_ms), encode(&Due::Day));
                 }
             }
             Due::Close => close(context)?,
@@ -80,12 +80,13 @@ impl Module for Rewards {
         match (caller, decoded(request)?) {
             (EQUITY_MODULE, Request::Start) => {
                 begin(context, 1);
-                context.schedule(context.time.plus(DAY_MS), encode(&Due::Day));
+                context.schedule_system(context.time.plus(DAY_MS), encode(&Due::Day));
                 Ok(())
             }
-            (EXCHANGE_MODULE | SETTLEMENT_MODULE | MALL_MODULE, Request::CountFees { merchant, units }) => {
-                count_fees(context, &merchant, units)
-            }
+            (
+                EXCHANGE_MODULE | RESERVE_MODULE | SETTLEMENT_MODULE | MALL_MODULE,
+                Request::CountFees { merchant, units },
+            ) => count_fees(context, &merchant, units),
             _ => Err(Fault::Forbidden.into()),
         }
     }

@@ -119,6 +119,7 @@ pub(super) fn set_attestors(context: &mut Context<'_, '_>, attestors: &Attestors
         is_valid,
         "there are 1 to 7 different attestors, and a threshold between 1 and their number",
     )?;
+    attestors.accounts.iter().for_each(|account| context.appoint(*account));
     context.put(&ATTESTORS, &(), attestors);
     Ok(())
 }
@@ -134,6 +135,7 @@ pub(super) fn register(context: &mut Context<'_, '_>, all: &[Registration]) -> O
         if !(is_new && is_timely && context.charge(16_384) && Zip215.check(disk, &message, signature)) {
             return Err(Error::BadRegistration.into());
         }
+        context.appoint(*account);
         context.put(&PAYOUTS, disk, &(*account, *signed_ms));
     }
     Ok(())

@@ -155,4 +155,8 @@ impl Action for Act {
         matches!(self, Self::SetRate { .. } | Self::SetMode { .. })
             .then_some(Visibility { audience: Audience::Everyone, is_batch: false })
     }
+
+    fn is_exit(&self) -> bool {
+        matches!(self, Self::Sell { .. })
+    }
 }

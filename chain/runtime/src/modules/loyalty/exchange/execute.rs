@@ -2,33 +2,16 @@
 
 use super::action::{Event, NAME};
 use super::error::Error;
+use super::market::Market;
 use super::parameters::{DELAY, FEE, MAX_CHANGE, MAX_VALIDITY, SPREAD};
-use super::rate::{FeeMode, PRICES, Posted, Price, RATES, Rate};
+use super::rate::{FeeMode, PRICES, Posted, RATES, Rate};
 use crate::members::{self, Right};
 use crate::modules::prelude::*;
-use crate::points::{self, PROGRAMS, Program};
+use crate::points::{self};
 use crate::settlement::{self, LineKind, Posting, check_standing};
 use crate::wmall::pay_income;
 
-/// A merchant's points with the price in force.
-pub(crate) struct Market {
-    pub(crate) program: Program,
-    price: u64,
-    /// The higher of that and a pending price. Otherwise anyone could buy before a rise, and sell after it.
-    purchase_price: u64,
-    /// The merchant's fee and the consumer's spread. At least one of them is 0.
-    fee_bps: u64,
-    spread_bps: u64,
-}
-
 impl Market {
-    fn new(program: Program, rate: &Rate, now_ms: u64, fee_bps: u64, spread_bps: u64) -> Self {
-        let (fee_bps, spread_bps) =
-            if rate.mode == FeeMode::Settled { (fee_bps, 0) } else { (0, spread_bps) };
-        let price = rate.at(now_ms).price;
-        Self { program, price, purchase_price: rate.at(u64::MAX).price.max(price), fee_bps, spread_bps }
-    }
-
     /// Returns the market of a merchant's points. New exposure to the merchant `needs_standing`. A merchant that
     /// has lost its standing cannot post rates, so its last one does not go stale.
     pub(crate) fn open(
@@ -39,6 +22,9 @@ impl Market {
         let program = points::program(context, merchant)?;
         let now_ms = context.time.0;
         let rate = context.get(&RATES, merchant).ok_or(Error::NoRate)?;
+        if context.protocol() >= 4 {
+            members::member(context, merchant)?.check_not_suspended()?;
+        }
         let is_stale = rate.at(now_ms).until_ms <= now_ms;
         if needs_standing || is_stale {
             match check_standing(context, &members::member(context, merchant)?) {
@@ -50,40 +36,10 @@ impl Market {
         Ok(Self::new(program, &rate, now_ms, context.parameter(&FEE), context.parameter(&SPREAD)))
     }
 
-    /// Returns the market at a time, even if its rate is stale.
-    pub(crate) fn read(
-        state: Reader<'_>,
-        merchant: &AccountId,
-        now_ms: u64,
-    ) -> Result<Option<Self>, StateError> {
-        let fee_bps = state.module_parameter(&FEE)?.0;
-        let spread_bps = state.module_parameter(&SPREAD)?.0;
-        let found = state.get(&PROGRAMS, merchant)?.zip(state.get(&RATES, merchant)?);
-        Ok(found.map(|(program, rate)| Self::new(program, &rate, now_ms, fee_bps, spread_bps)))
-    }
-
-    /// Returns `bps` ten-thousandths of the price.
-    pub(crate) fn price(&self, bps: u64) -> Price {
-        Price::new(self.price, self.program.decimals, bps)
-    }
-
-    /// Like [`Self::price`], for whoever pays POINT for points.
-    pub(crate) fn purchase_price(&self, bps: u64) -> Price {
-        Price::new(self.purchase_price, self.program.decimals, bps)
-    }
-
-    pub(super) fn bid(&self) -> Price {
-        self.price(BPS.saturating_sub(self.spread_bps))
-    }
-
-    pub(super) fn ask(&self) -> Price {
-        self.purchase_price(BPS.saturating_add(self.spread_bps))
-    }
-
-    fn post(&self, context: &mut Context<'_, '_>, kind: LineKind, units: u64) -> Outcome {
+    fn post(&self, context: &mut Context<'_, '_>, kind: LineKind, units: u64, points: u64) -> Outcome {
         settlement::post(
             context,
-            Posting { merchant: self.program.merchant, kind, units, fee_bps: self.fee_bps },
+            Posting { merchant: self.program.merchant, kind, units, points, fee_bps: self.fee_bps },
         )
     }
 
@@ -96,7 +52,7 @@ impl Market {
         }
         let seller = context.sender;
         context.burn(&seller, self.program.asset, units)?;
-        self.post(context, LineKind::PointsSold, value)?;
+        self.post(context, LineKind::PointsSold, value, units)?;
         pay_income(context, &seller, Some(self.program.merchant), value.saturating_sub(point))?;
         Ok(point)
     }
@@ -115,7 +71,7 @@ impl Market {
             return Err(Error::TradeTooSmall.into());
         }
         let buyer = context.sender;
-        self.post(context, LineKind::PointsBought, value)?;
+        self.post(context, LineKind::PointsBought, value, units)?;
         pay_income(context, &buyer, Some(self.program.merchant), point.saturating_sub(value))?;
         points::issue_bought(context, &self.program.merchant, units)?;
         emit(context, NAME, &Event::Bought { asset: self.program.asset, units, point });
@@ -133,7 +89,8 @@ pub(super) fn change_rate(
     merchant: &AccountId,
     change: impl FnOnce(&mut Context<'_, '_>, Option<Rate>) -> Outcome<Rate>,
 ) -> Outcome {
-    check_standing(context, &members::authorize(context, merchant, Right::Finance)?)?;
+    let right = if context.protocol() >= 4 { Right::Rates } else { Right::Finance };
+    check_standing(context, &members::authorize(context, merchant, right)?)?;
     let asset = points::program(context, merchant)?.asset;
     let before = context.get(&RATES, merchant);
     let rate = change(context, before)?;

@@ -3,6 +3,7 @@
 mod action;
 mod error;
 mod execute;
+mod market;
 mod parameters;
 mod query;
 mod rate;
@@ -10,8 +11,9 @@ mod rate;
 use self::action::NAME;
 pub use self::action::{Act, Event};
 pub(crate) use self::error::Error;
-pub(crate) use self::execute::{Market, within_limit};
+pub(crate) use self::execute::within_limit;
 use self::execute::{change_rate, convert, post_price};
+pub(crate) use self::market::Market;
 use self::query::Query;
 pub(crate) use self::rate::as_price;
 pub use self::rate::{FeeMode, PRICE_DECIMALS, PRICES, Posted, Price, RATES, Rate};

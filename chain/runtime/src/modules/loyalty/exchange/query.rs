@@ -1,6 +1,6 @@
 //! Queries of the exchange module.
 
-use super::execute::Market;
+use super::market::Market;
 use super::rate::{RATES, Rate};
 use crate::modules::prelude::*;
 
@@ -43,7 +43,7 @@ impl ModuleQuery for Query {
             Self::Rate(merchant) => Response::Rate(state.get(&RATES, &merchant)?),
             Self::Quote { from, to, units, at_ms } => {
                 let read = |merchant: Option<AccountId>| {
-                    merchant.map(|id| Market::read(state, &id, at_ms)).transpose()
+                    merchant.map(|id| Market::read(&state, &id, at_ms)).transpose()
                 };
                 Response::Quote(match (read(from)?, read(to)?) {
                     (Some(Some(from)), None) => from.bid().proceeds(units),

@@ -18,7 +18,7 @@ pub enum Act {
         #[serde(with = "Hexadecimal")]
         fingerprint: [u8; 32],
     },
-    /// A merchant or its till records up to [`MAX_ENTRIES`](super::MAX_ENTRIES) entries: all of them, or none.
+    /// A merchant or its till records up to 256 entries: all of them, or none.
     Record { merchant: AccountId, entries: Vec<Entry> },
     /// A customer spends points from a wallet on goods. The reference is required.
     Redeem {
@@ -37,6 +37,14 @@ pub enum Act {
         #[serde(with = "Decimal")]
         units: u64,
         reference: String,
+    },
+    /// A merchant keeps its new awards pending for this long. Until then, they can be reversed but not spent.
+    SetPending { seconds: u32 },
+    /// A merchant replaces its member secret, and moves up to 256 cards from their old ids to their new ones.
+    Rekey {
+        #[serde(with = "Hexadecimal")]
+        fingerprint: [u8; 32],
+        moves: Vec<(MemberId, MemberId)>,
     },
 }
 
@@ -97,12 +105,18 @@ impl Action for Act {
                 say!("[Return|Returned] {amount} to a member number", amount = points_of(merchant, units))
                     .reference(reference)
             }
+            Self::SetPending { seconds } => {
+                say!("[Keep|Kept] new awards pending for {seconds} seconds", seconds)
+            }
+            Self::Rekey { moves, .. } => {
+                say!("[Move|Moved] {count} member numbers to a new secret", count = moves.len())
+            }
         }
     }
 
     fn named(self) -> Vec<AccountId> {
         match self {
-            Self::Create { .. } => Vec::new(),
+            Self::SetPending { .. } | Self::Rekey { .. } | Self::Create { .. } => Vec::new(),
             Self::Record { merchant, entries } => {
                 let wallet = |entry: Entry| match entry.change {
                     Change::Award { customer: Customer::Account(account), .. } => Some(account),
@@ -125,5 +139,13 @@ impl Action for Act {
     fn visibility(&self) -> Option<Visibility> {
         let Self::Record { merchant, entries } = self else { return None };
         Some(Visibility { audience: Audience::Account(*merchant), is_batch: entries.len() > 1 })
+    }
+
+    fn since(&self) -> u16 {
+        if matches!(self, Self::SetPending { .. } | Self::Rekey { .. }) { 4 } else { 0 }
+    }
+
+    fn is_exit(&self) -> bool {
+        matches!(self, Self::Redeem { .. } | Self::Return { .. } | Self::AcceptLink { .. })
     }
 }

@@ -1,9 +1,10 @@
 //! Records a till's awards, reversals and redemptions, each once.
 
 use super::error::Error;
+use super::pending::{self, Sale};
 use super::state::{
-    CUSTODY, Card, Change, Customer, ENTRIES, Entry, Event, ISSUER, NAME, PROGRAMS, Program, Recorded,
-    program,
+    CUSTODY, Card, Change, Customer, ENTRIES, Entry, Event, ISSUER, NAME, PENDING, PROGRAMS, Program,
+    Recorded, Totals, program,
 };
 use crate::members::{self, Right};
 use crate::modules::prelude::*;
@@ -98,6 +99,7 @@ pub(super) fn apply(
     context: &mut Context<'_, '_>,
     program: &mut Program,
     change: &Change,
+    sale: Option<&Sale>,
 ) -> Outcome<(Customer, u64)> {
     let (customer, units) = match change {
         Change::Award { customer, units } => (*customer, *units),
@@ -110,8 +112,17 @@ pub(super) fn apply(
     };
     require(context, units > 0, AMOUNT_RULE)?;
     let asset = program.asset;
+    let is_pending = match (change, sale) {
+        (Change::Award { .. }, Some(sale)) => pending::defer(context, program, sale, customer, units)?,
+        (Change::Reverse { sale, .. }, _) => {
+            pending::reduce(context, program, &(program.merchant, sale.clone()), customer, units)
+        }
+        _ => false,
+    };
+    let before = if context.protocol() >= 4 { Some(context.supply(asset)?) } else { None };
     let debt = Card::update(context, program, &customer, |context, card| {
         match change {
+            _ if is_pending => {}
             Change::Award { .. } => award(context, card, asset, customer, units)?,
             Change::Reverse { .. } | Change::Deduct { .. } => reverse(context, card, asset, customer, units)?,
             Change::Redeem { .. } if burn_held(context, card, asset, units)? > 0 => {
@@ -121,6 +132,17 @@ pub(super) fn apply(
         }
         Ok(card.debt)
     })?;
+    if let Some(before) = before {
+        let moved = context.supply(asset)?.abs_diff(before);
+        Totals::update(context, &program.merchant, |totals| {
+            let total = match change {
+                Change::Award { .. } => &mut totals.awarded,
+                Change::Redeem { .. } => &mut totals.redeemed,
+                Change::Reverse { .. } | Change::Deduct { .. } => &mut totals.reversed,
+            };
+            *total = total.wrapping_add(moved);
+        });
+    }
     emit(context, NAME, &Event::Recorded { asset, customer, units, debt });
     Ok((customer, units))
 }
@@ -138,7 +160,9 @@ pub(super) fn record(context: &mut Context<'_, '_>, merchant: &AccountId, entrie
         let content = entry.content();
         let key = (*merchant, entry.reference);
         match context.get(&ENTRIES, &key) {
-            Some(Recorded { content: first, transaction, height, .. }) if first == content => {
+            Some(first @ Recorded { transaction, height, .. })
+                if first.content == content || repeats(context, program.asset, &entry.change, &first) =>
+            {
                 emit(context, NAME, &Event::Repeated { transaction, height });
             }
             Some(_) => {
@@ -149,7 +173,7 @@ pub(super) fn record(context: &mut Context<'_, '_>, merchant: &AccountId, entrie
                 if is_award {
                     standing.clone()?;
                 }
-                let (customer, units) = apply(context, &mut program, &entry.change)?;
+                let (customer, units) = apply(context, &mut program, &entry.change, Some(&key))?;
                 let transaction = context.id;
                 let height = context.sequence.0;
                 context.put(
@@ -171,4 +195,35 @@ pub(super) fn record(context: &mut Context<'_, '_>, merchant: &AccountId, entrie
         context.put(&PROGRAMS, merchant, &program);
     }
     members::spend(context, merchant, moved)
+}
+
+/// Whether a change is the one that was recorded first, for a member number under another secret.
+fn repeats(context: &Context<'_, '_>, asset: AssetId, change: &Change, first: &Recorded) -> bool {
+    let mut change = change.clone();
+    let (Change::Award { customer: Customer::Member(member), .. }
+    | Change::Deduct { member, .. }
+    | Change::Redeem { member, .. }) = &mut change
+    else {
+        return false;
+    };
+    let Customer::Member(earlier) = first.customer else { return false };
+    let given = Customer::Member(std::mem::replace(member, earlier));
+    given.current(context, asset) == first.customer.current(context, asset)
+        && crate::payments::content_of(&change) == first.content
+}
+
+/// Issues what is left of a pending award.
+pub(super) fn release(context: &mut Context<'_, '_>, sale: &Sale) -> Outcome {
+    if members::member(context, &sale.0)?.check_not_suspended().is_err() {
+        pending::wait(context, sale, DAY_MS);
+        return Ok(());
+    }
+    let Recorded { customer, reversible, .. } = context.get(&ENTRIES, sale).ok_or(Error::UnknownSale)?;
+    let units = reversible.unwrap_or(0);
+    let mut program = program(context, &sale.0)?;
+    context.delete(&PENDING, sale);
+    pending::count(context, &program, customer, |before| before.saturating_sub(units));
+    apply(context, &mut program, &Change::Award { customer, units }, None)?;
+    context.put(&PROGRAMS, &sale.0, &program);
+    Ok(())
 }

@@ -2,8 +2,12 @@
 
 use wmall_ledger::{AssetTerms, MAX_NAME};
 
+use super::entries::MAX_ENTRIES;
 use super::error::Error;
-use super::state::{Event, ISSUER, MAX_POINTS_DECIMALS, MERCHANTS, NAME, PROGRAMS, Program, program};
+use super::state::{
+    CARDS, Customer, Event, ISSUER, MAX_POINTS_DECIMALS, MERCHANTS, MOVED, MemberId, NAME, PENDING_UNITS,
+    PROGRAMS, Program, Totals, program,
+};
 use crate::members::{self, Role};
 use crate::modules::prelude::*;
 
@@ -42,5 +46,58 @@ pub(super) fn create(
     context.put(&PROGRAMS, &merchant, &Program { merchant, asset, decimals, fingerprint, held: 0, debt: 0 });
     context.put(&MERCHANTS, &Position(asset.0.into()), &merchant);
     emit(context, NAME, &Event::Created { merchant, asset });
+    Ok(())
+}
+
+pub(super) fn redeem(context: &mut Context<'_, '_>, merchant: &AccountId, units: u64) -> Outcome {
+    let holder = context.sender;
+    context.burn(&holder, program(context, merchant)?.asset, units)?;
+    Totals::update(context, merchant, |totals| totals.redeemed = totals.redeemed.wrapping_add(units));
+    crate::settlement::release_cover(context, merchant, units)
+}
+
+pub(super) fn set_pending(context: &mut Context<'_, '_>, seconds: u32) -> Outcome {
+    let merchant = program(context, &context.sender)?.merchant;
+    require(context, u64::from(seconds) <= 366 * DAY_S, "awards stay pending for at most 366 days")?;
+    Totals::update(context, &merchant, |totals| totals.pending_s = seconds);
+    Ok(())
+}
+
+/// Moves cards to new ids. The old ids lead to the new ones, so earlier sales, links and unchanged tills keep working.
+pub(super) fn rekey(
+    context: &mut Context<'_, '_>,
+    fingerprint: [u8; 32],
+    moves: Vec<(MemberId, MemberId)>,
+) -> Outcome {
+    let program = Program { fingerprint, ..program(context, &context.sender)? };
+    let asset = program.asset;
+    require(context, moves.len() <= MAX_ENTRIES, "an action moves at most 256 cards")?;
+    for (old, new) in moves {
+        let [from, to] = [old, new].map(|id| Customer::Member(id).current(context, asset));
+        require(context, to == Customer::Member(new), "this secret was replaced before; create a new one")?;
+        let Customer::Member(old) = from else { continue };
+        if from == to {
+            continue;
+        }
+        let [from, to] = [from, to].map(|customer| customer.position(asset));
+        if let Some(mut card) = context.get(&CARDS, &from) {
+            let newer = context.get(&CARDS, &to).unwrap_or_default();
+            card.balance = add(card.balance, newer.balance)?;
+            card.debt = add(card.debt, newer.debt)?;
+            card.offered = newer.offered.or(card.offered);
+            if newer.account.is_some() {
+                card.account = newer.account;
+                card.forwarded = newer.forwarded;
+            }
+            context.put(&CARDS, &to, &card);
+            context.delete(&CARDS, &from);
+        }
+        if let Some(units) = context.get(&PENDING_UNITS, &from) {
+            context.put(&PENDING_UNITS, &to, &add(units, context.get(&PENDING_UNITS, &to).unwrap_or(0))?);
+            context.delete(&PENDING_UNITS, &from);
+        }
+        context.put(&MOVED, &(asset, old), &new);
+    }
+    context.put(&PROGRAMS, &program.merchant, &program);
     Ok(())
 }

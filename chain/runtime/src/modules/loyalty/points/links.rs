@@ -14,6 +14,7 @@ pub(super) fn offer(
 ) -> Outcome {
     members::authorize(context, merchant, Right::Till)?;
     let mut program = program(context, merchant)?;
+    context.appoint(account);
     context.put(&OFFERS, &(program.asset, account), &member);
     let balance = Card::update(context, &mut program, &Customer::Member(member), |context, card| {
         if card.account.is_some_and(|linked| linked != account) && context.sender != *merchant {
@@ -34,9 +35,12 @@ pub(super) fn accept(context: &mut Context<'_, '_>, merchant: &AccountId) -> Out
     let mut program = program(context, merchant)?;
     let account = context.sender;
     let asset = program.asset;
+    if context.protocol() >= 4 {
+        members::member(context, merchant)?.check_not_suspended()?;
+    }
     let key = (program.asset, account);
     let is_open = |member: &MemberId| {
-        let card = context.get(&CARDS, &Customer::Member(*member).position(asset));
+        let card = context.get(&CARDS, &Customer::Member(*member).current(context, asset).position(asset));
         card.is_some_and(|card| card.offered == Some(account))
     };
     let offered = context.get(&OFFERS, &key).filter(is_open);
@@ -78,5 +82,5 @@ pub(super) fn give_back(context: &mut Context<'_, '_>, merchant: &AccountId, uni
         Ok(())
     })?;
     context.put(&PROGRAMS, merchant, &program);
-    Ok(())
+    crate::settlement::release_cover(context, merchant, units)
 }

@@ -5,6 +5,7 @@ mod entries;
 mod error;
 mod execute;
 mod links;
+mod pending;
 mod query;
 mod state;
 
@@ -17,8 +18,9 @@ use self::query::Query;
 pub(crate) use self::state::program;
 pub use self::state::{
     CARDS, Card, Change, Customer, ENTRIES, ENTRY_CONFLICT, Entry, Event, MAX_POINTS_DECIMALS, MERCHANTS,
-    MemberId, PROGRAMS, Program, Recorded, members_account,
+    MemberId, PENDING_UNITS, PROGRAMS, Program, Recorded, members_account,
 };
+pub(crate) use self::state::{TOTALS, Totals};
 use crate::modules::prelude::*;
 use crate::payments::{REFERENCE_RULE, once};
 
@@ -32,13 +34,12 @@ impl Module for Points {
     const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&PROGRAMS, &MERCHANTS];
 
     type Act = Act;
-    type Due = NoDue;
+    type Due = pending::Sale;
     type Event = Event;
     type Query = Query;
     type Section = NoSection;
 
     fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
-        let sender = context.sender;
         match act {
             Act::Create { symbol, name, decimals, fingerprint } => {
                 create(context, symbol, name, decimals, fingerprint)
@@ -49,10 +50,10 @@ impl Module for Points {
             }
             Act::Redeem { merchant, units, ref reference } => {
                 require(context, !reference.is_empty(), REFERENCE_RULE)?;
-                once(context, reference, &act.body(), |context| {
-                    Ok(context.burn(&sender, program(context, &merchant)?.asset, units)?)
-                })
+                once(context, reference, &act.body(), |context| execute::redeem(context, &merchant, units))
             }
+            Act::SetPending { seconds } => execute::set_pending(context, seconds),
+            Act::Rekey { fingerprint, moves } => execute::rekey(context, fingerprint, moves),
             Act::OfferLink { merchant, member, account } => links::offer(context, &merchant, member, account),
             Act::AcceptLink { merchant } => links::accept(context, &merchant),
             Act::Return { merchant, units, ref reference } => {
@@ -73,7 +74,7 @@ impl Module for Points {
                 let (merchant, buyer, units) = decoded(request)?;
                 let mut program = program(context, &merchant)?;
                 let customer = Customer::Account(buyer);
-                entries::apply(context, &mut program, &Change::Award { customer, units })?;
+                entries::apply(context, &mut program, &Change::Award { customer, units }, None)?;
                 context.put(&PROGRAMS, &merchant, &program);
                 Ok(())
             }
@@ -85,6 +86,10 @@ impl Module for Points {
         for merchant in all(state, &MERCHANTS)? {
             let Some(Program { asset, held, debt, .. }) = state.get(&PROGRAMS, &merchant)? else { continue };
             let cards = page(state, &CARDS, positions(asset.0, 0), usize::MAX)?;
+            let pending = sum(page(state, &PENDING_UNITS, positions(asset.0, 0), usize::MAX)?);
+            if pending != state.get(&TOTALS, &merchant)?.unwrap_or_default().pending.into() {
+                return Ok(Some(format!("the pending awards of asset {asset} do not add up")));
+            }
             let totals =
                 (sum(cards.iter().map(|card| card.balance)), sum(cards.iter().map(|card| card.debt)));
             if totals != (held.into(), debt.into())
@@ -97,7 +102,9 @@ impl Module for Points {
     }
 
     fn readers(key: &Key, state: Reader<'_>) -> Result<Vec<Audience>, StateError> {
-        let Some(at) = CARDS.position_of(key) else { return Ok(Vec::new()) };
+        let Some(at) = CARDS.position_of(key).or(PENDING_UNITS.position_of(key)) else {
+            return Ok(Vec::new());
+        };
         Ok(Vec::from_iter(state.get(&MERCHANTS, &group_of(at))?.map(Audience::Account)))
     }
 
@@ -125,5 +132,9 @@ impl Module for Points {
             Event::Repeated { .. } => message!("The reference was used before, so nothing changed"),
             Event::Created { .. } | Event::Linked { .. } => return None,
         })
+    }
+
+    fn run_due(sale: Self::Due, context: &mut Context<'_, '_>) -> Outcome {
+        entries::release(context, &sale)
     }
 }

@@ -1,6 +1,6 @@
 //! Queries of the points module.
 
-use super::state::{CARDS, Card, Customer, ENTRIES, MERCHANTS, PROGRAMS, Program, Recorded};
+use super::state::{CARDS, Card, Customer, ENTRIES, MERCHANTS, PENDING_UNITS, PROGRAMS, Program, Recorded};
 use crate::modules::prelude::*;
 
 #[derive(Deserialize, JsonSchema)]
@@ -15,6 +15,8 @@ pub(crate) enum Query {
     Card { asset: AssetId, customer: Customer },
     /// The first use of a merchant's reference.
     Entry { merchant: AccountId, reference: String },
+    /// The units of an account's awards that are still pending.
+    Pending { asset: AssetId, account: AccountId },
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -25,6 +27,7 @@ pub(crate) enum Response {
     Programs(Vec<Program>),
     Card(Card),
     Entry(Option<Recorded>),
+    Pending(#[serde(with = "Decimal")] u64),
 }
 
 impl ModuleQuery for Query {
@@ -34,6 +37,7 @@ impl ModuleQuery for Query {
         match *self {
             Self::Program(_) | Self::Programs { .. } => Audience::Everyone,
             Self::Card { customer: Customer::Account(account), .. }
+            | Self::Pending { account, .. }
             | Self::Entry { merchant: account, .. } => Audience::Account(account),
             Self::Card { .. } => Audience::Auditors,
         }
@@ -48,6 +52,9 @@ impl ModuleQuery for Query {
                     merchants.iter().filter_map(|merchant| state.get(&PROGRAMS, merchant).transpose());
                 Response::Programs(programs.collect::<Result<_, _>>()?)
             }
+            Self::Pending { asset, account } => Response::Pending(
+                state.get(&PENDING_UNITS, &Customer::Account(account).position(asset))?.unwrap_or(0),
+            ),
             Self::Card { asset, customer } => {
                 Response::Card(state.get(&CARDS, &customer.position(asset))?.unwrap_or_default())
             }

@@ -75,6 +75,17 @@ impl Customer {
     pub fn position(&self, asset: AssetId) -> Position {
         position(asset.0, u128::from_be_bytes(self.suffix()))
     }
+
+    /// Returns the customer's id under the merchant's newest secret.
+    pub(super) fn current(mut self, context: &Context<'_, '_>, asset: AssetId) -> Self {
+        while context.protocol() >= 4
+            && let Self::Member(id) = self
+            && let Some(next) = context.get(&MOVED, &(asset, id))
+        {
+            self = Self::Member(next);
+        }
+        self
+    }
 }
 
 /// What a merchant's points record about one customer. For a wallet, only `debt` is used.
@@ -103,7 +114,7 @@ impl Card {
         customer: &Customer,
         change: impl FnOnce(&mut Context<'_, '_>, &mut Self) -> Outcome<T>,
     ) -> Outcome<T> {
-        let at = customer.position(program.asset);
+        let at = customer.current(context, program.asset).position(program.asset);
         let before = context.get(&CARDS, &at).unwrap_or_default();
         let mut card = before;
         let result = change(context, &mut card)?;
@@ -169,7 +180,7 @@ impl Entry {
 }
 
 /// The first use of a merchant's reference.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "RecordedEntry")]
 pub struct Recorded {
     /// See [`Entry::content`].
@@ -220,4 +231,37 @@ impl Event {
 /// Returns the account that has the points of all member numbers.
 pub fn members_account() -> AccountId {
     pot(POINTS_MODULE, CUSTODY)
+}
+
+/// The totals and settings of each merchant, from protocol 4 on.
+pub(crate) const TOTALS: Table<AccountId, Totals> = Table::new(POINTS_MODULE, "totals");
+/// The time at which each pending award is issued, by merchant and reference.
+pub(super) const PENDING: Table<(AccountId, String), u64> = Table::new(POINTS_MODULE, "pending");
+/// The pending units of each customer, at the position of its card.
+pub const PENDING_UNITS: Table<Position, u64> = Table::new(POINTS_MODULE, "pending-units");
+/// The id that a member number has under the next secret.
+pub(super) const MOVED: Table<(AssetId, MemberId), MemberId> = Table::new(POINTS_MODULE, "moved");
+
+#[derive(Clone, Copy, Default, Encode, Decode)]
+pub(crate) struct Totals {
+    pub(crate) pending_s: u32,
+    pub(crate) pending: u64,
+    /// The units that awards have issued, and that reversals and redemptions have burnt. The sums wrap around.
+    pub(crate) awarded: u64,
+    pub(crate) reversed: u64,
+    pub(crate) redeemed: u64,
+}
+
+impl Totals {
+    pub(super) fn update(
+        context: &mut Context<'_, '_>,
+        merchant: &AccountId,
+        change: impl FnOnce(&mut Self),
+    ) {
+        if context.protocol() >= 4 {
+            let mut totals = context.get(&TOTALS, merchant).unwrap_or_default();
+            change(&mut totals);
+            context.put(&TOTALS, merchant, &totals);
+        }
+    }
 }

@@ -61,6 +61,30 @@ pub enum Act {
         limit: u64,
         reference: String,
     },
+    /// Lowers a mistaken attestation to `units`, and burns the difference from its recipient. The gateway may do so for
+    /// `reserve.correction_s`, and the recipient and the council at any time.
+    Correct {
+        gateway: AccountId,
+        reference: String,
+        #[serde(with = "Decimal")]
+        units: u64,
+    },
+    /// The council records that a revoked gateway's money is now with another gateway.
+    Move {
+        from: AccountId,
+        to: AccountId,
+        #[serde(with = "Decimal")]
+        units: u64,
+    },
+    /// Sells the basket's points of a merchant in default against its deposit, and burns the POINT. Anyone may send this.
+    Liquidate { merchant: AccountId },
+    /// Burns up to `units` of the sender's POINT, to cover what was minted against a merchant in default.
+    WriteOff {
+        merchant: AccountId,
+        #[serde(with = "Decimal")]
+        units: u64,
+        reference: String,
+    },
 }
 
 impl Act {
@@ -98,6 +122,27 @@ impl Action for Act {
                 say!("[Take|Took] {amount} out of the basket", amount = points_of(merchant, units))
                     .reference(reference)
             }
+            Self::Correct { gateway, reference, units } => say!(
+                "[Lower|Lowered] the attestation {reference} of {gateway} to {amount}",
+                reference,
+                gateway,
+                amount = in_point(units)
+            ),
+            Self::Move { from, to, units } => say!(
+                "[Move|Moved] money for {amount} from {from} to {to}",
+                amount = in_point(units),
+                from,
+                to
+            ),
+            Self::Liquidate { merchant } => {
+                say!("[Liquidate|Liquidated] the basket's points of {merchant}", merchant)
+            }
+            Self::WriteOff { merchant, units, reference } => say!(
+                "[Pay|Paid] up to {amount} to write off the points of {merchant}",
+                amount = in_point(units),
+                merchant
+            )
+            .reference(reference),
         }
     }
 
@@ -105,6 +150,10 @@ impl Action for Act {
         match self {
             Self::List { merchant: account, .. }
             | Self::Attest { to: account, .. }
+            | Self::Correct { gateway: account, .. }
+            | Self::Move { to: account, .. }
+            | Self::Liquidate { merchant: account }
+            | Self::WriteOff { merchant: account, .. }
             | Self::Withdraw { gateway: account, .. }
             | Self::Mint { merchant: account, .. }
             | Self::Redeem { merchant: account, .. } => vec![account],
@@ -116,12 +165,34 @@ impl Action for Act {
     fn outgoing(&self, _: AssetId) -> u64 {
         match *self {
             Self::Withdraw { units, .. } => units.saturating_add(units.div_ceil(10)),
-            Self::Mint { units, .. } | Self::Redeem { limit: units, .. } => units,
+            Self::Mint { units, .. } | Self::WriteOff { units, .. } | Self::Redeem { limit: units, .. } => {
+                units
+            }
             _ => 0,
         }
     }
 
     fn electorate(&self) -> Option<Electorate> {
-        matches!(self, Self::Open { .. } | Self::List { .. }).then_some(Electorate::Seats)
+        matches!(self, Self::Open { .. } | Self::List { .. } | Self::Correct { .. } | Self::Move { .. })
+            .then_some(Electorate::Seats)
+    }
+
+    fn since(&self) -> u16 {
+        if matches!(
+            self,
+            Self::Correct { .. } | Self::Move { .. } | Self::Liquidate { .. } | Self::WriteOff { .. }
+        ) {
+            4
+        } else {
+            0
+        }
+    }
+
+    fn is_exit(&self) -> bool {
+        matches!(self, Self::Withdraw { .. })
+    }
+
+    fn is_protective(&self) -> bool {
+        matches!(self, Self::List { ceiling: 0, .. })
     }
 }

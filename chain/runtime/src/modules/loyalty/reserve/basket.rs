@@ -2,38 +2,16 @@
 
 use super::error::Error;
 use super::money;
+use super::state::{BASKET, Listing, POT};
 use crate::exchange::Market;
+use crate::members::{self, MEMBERS};
 use crate::modules::prelude::*;
 use crate::point::{pay_fee, point};
 use crate::points;
+use crate::settlement::{self, DEPOSITS};
 
 /// Maximum number of merchants whose points are in the basket.
 pub const MAX_LISTINGS: usize = 64;
-/// The points in the basket, by asset id.
-pub const BASKET: Table<Position, Listing> = Table::new(RESERVE_MODULE, "basket");
-/// The account that has the deposited points.
-pub(super) const POT: &str = "basket";
-
-/// One merchant's points in the basket.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
-#[schemars(rename = "BasketListing")]
-pub struct Listing {
-    /// The merchant's account.
-    pub merchant: AccountId,
-    /// Its points.
-    pub asset: AssetId,
-    /// The most units of POINT that can be outstanding against them.
-    #[serde(with = "Decimal")]
-    pub ceiling: u64,
-    /// The share of their value that a deposit does not mint, in basis points.
-    pub haircut_bps: u16,
-    /// The units of points that are deposited.
-    #[serde(with = "Decimal")]
-    pub points: u64,
-    /// The units of POINT that are outstanding against them.
-    #[serde(with = "Decimal")]
-    pub minted: u64,
-}
 
 /// A listing with the value of its points.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -65,8 +43,11 @@ pub(super) fn redemption_cost(market: &Market, listing: &Listing, units: u64) ->
 /// Returns [`StateError`] if the state cannot be read.
 pub fn basket(state: Reader<'_>, now_ms: u64) -> Result<Vec<Valued>, StateError> {
     let valued = |listing: Listing| {
-        let market = Market::read(state, &listing.merchant, now_ms)?;
-        Ok(Valued { listing, value: market.map_or(0, |market| value(&market, &listing)) })
+        let market = Market::read(&state, &listing.merchant, now_ms)?;
+        Ok(Valued {
+            listing,
+            value: market.map_or(Ok(0), |market| covered_value(&state, &market, &listing, now_ms))?,
+        })
     };
     all(state, &BASKET)?.into_iter().map(valued).collect()
 }
@@ -114,6 +95,11 @@ pub(super) fn mint(context: &mut Context<'_, '_>, merchant: &AccountId, units: u
     listing.minted =
         add(listing.minted, minted).ok().filter(|sum| *sum <= listing.ceiling).ok_or(Error::AboveCeiling)?;
     listing.points = add(listing.points, units)?;
+    settlement::release_cover(context, merchant, units)?;
+    if context.protocol() >= 4 && covered_value(context, &market, &listing, context.time.0)? < listing.minted
+    {
+        return Err(Error::Underbacked.into());
+    }
     let sender = context.sender;
     let pot = context.pot(POT);
     context.transfer((&sender, &pot), listing.asset, units)?;
@@ -138,4 +124,59 @@ pub(super) fn redeem(context: &mut Context<'_, '_>, merchant: &AccountId, units:
     context.transfer((&pot, &sender), listing.asset, units)?;
     context.put(&BASKET, &Position(listing.asset.0.into()), &listing);
     Ok(cost)
+}
+
+/// Returns what the merchant's deposit can pay for a listing, at most its value at the rate. If the merchant is not in
+/// good standing, all its holders are expected to sell, so the basket counts only its share.
+fn covered_value(state: &impl Source, market: &Market, listing: &Listing, now_ms: u64) -> Read<u64> {
+    let Some(member) = state.entry(&MEMBERS, &listing.merchant)? else { return Ok(0) };
+    let deposit = state.entry(&DEPOSITS, &Position(member.id.into()))?;
+    let mut funds = deposit
+        .as_ref()
+        .map_or(0, |deposit| deposit.open.closing)
+        .saturating_sub(settlement::reserved(state, market)?);
+    if settlement::obstacle(&member, deposit.as_ref(), now_ms).is_some() {
+        funds = portion(funds, listing.points, state.supply(listing.asset)?);
+    }
+    Ok(value(market, listing).min(funds))
+}
+
+fn in_default(context: &Context<'_, '_>, merchant: &AccountId) -> Outcome<(Market, Listing)> {
+    if settlement::check_standing(context, &members::member(context, merchant)?).is_ok() {
+        return Err(Error::NotInDefault.into());
+    }
+    open(context, merchant, false)
+}
+
+/// Burns POINT against a listing. Once nothing is minted, the listing goes, and its points are burnt.
+fn retire(context: &mut Context<'_, '_>, mut listing: Listing, payer: &AccountId, units: u64) -> Outcome {
+    let at = Position(listing.asset.0.into());
+    context.burn(payer, point(context)?, units.min(listing.minted))?;
+    listing.minted = listing.minted.saturating_sub(units);
+    if listing.minted > 0 {
+        context.put(&BASKET, &at, &listing);
+        return Ok(());
+    }
+    let pot = context.pot(POT);
+    context.delete(&BASKET, &at);
+    Ok(context.burn(&pot, listing.asset, listing.points)?)
+}
+
+pub(super) fn liquidate(context: &mut Context<'_, '_>, merchant: &AccountId) -> Outcome {
+    let (market, mut listing) = in_default(context, merchant)?;
+    let funds = covered_value(context, &market, &listing, context.time.0)?;
+    let needed = market.bid().affordable(listing.minted).map_or(u64::MAX, |units| units.saturating_add(1));
+    let units = market.debit().affordable(funds).unwrap_or(u64::MAX).min(needed).min(listing.points);
+    // The basket is the seller.
+    let pot = context.pot(POT);
+    context.sender = pot;
+    let proceeds = market.take(context, units)?;
+    listing.points = listing.points.saturating_sub(units);
+    pay_fee(context, &pot, proceeds.saturating_sub(listing.minted))?;
+    retire(context, listing, &pot, proceeds)
+}
+
+pub(super) fn write_off(context: &mut Context<'_, '_>, merchant: &AccountId, units: u64) -> Outcome {
+    let payer = context.sender;
+    retire(context, in_default(context, merchant)?.1, &payer, units)
 }

@@ -27,8 +27,17 @@ errors! {
         "mint less; `wmall reserve show` shows the ceiling";
     Underbacked = 1007, "underbacked",
         "these points in the basket are worth less than the POINT minted against them",
-        "wait until their rate recovers; `wmall reserve show` shows their value";
+        "wait until their rate or the merchant's deposit recovers; `wmall reserve show` shows their value";
     TooFewInBasket = 1008, "too_few_in_basket",
         "the basket has too few of these points",
         "redeem fewer points; `wmall reserve show` shows the basket";
+    UnknownAttestation = 1009, "unknown_attestation",
+        "the gateway has no attestation with this reference since protocol 4",
+        "check the reference with `wmall chain reference`";
+    CannotCorrect = 1010, "cannot_correct",
+        "only its recipient, the council and for a limited time its gateway can correct an attestation",
+        "ask the council for `wmall reserve overrule`";
+    NotInDefault = 1011, "not_in_default",
+        "the merchant is neither revoked nor overdue with its deposit",
+        "`wmall points show` shows the merchant's standing";
 }

@@ -2,8 +2,10 @@
 
 use wmall_ledger::AssetTerms;
 
+use super::basket::MAX_LISTINGS;
 use super::error::Error;
-use super::money::ISSUER;
+use super::money::{BURNT, GATEWAYS};
+use super::state::{BASKET, ISSUER};
 use crate::modules::prelude::*;
 use crate::point::{POINT, POINT_DECIMALS, point};
 
@@ -15,5 +17,21 @@ pub(super) fn open(context: &mut Context<'_, '_>, symbol: String) -> Outcome {
     let asset = context.create_asset("POINT".into(), POINT_DECIMALS, issuer).ok_or(Code::Overflow)?;
     context.set_terms(asset, &AssetTerms { symbol, cap: None, freezable: false })?;
     context.put(&POINT, &(), &asset);
+    Ok(())
+}
+
+/// Records the POINT that holders could burn before protocol 4, so that the books add up again.
+pub(super) fn count_burnt(context: &mut Context<'_, '_>) -> Outcome {
+    const MAX_GATEWAYS: usize = 8192;
+    let Ok(point) = point(context) else { return Ok(()) };
+    let money =
+        context.scan(&GATEWAYS, 0..=u128::MAX, MAX_GATEWAYS).into_iter().map(|(_, gateway)| gateway.attested);
+    let minted =
+        context.scan(&BASKET, 0..=u128::MAX, MAX_LISTINGS).into_iter().map(|(_, listing)| listing.minted);
+    context.put(
+        &BURNT,
+        &(),
+        &(sum(money.chain(minted)).saturating_sub(context.supply(point)?.into()) as u64),
+    );
     Ok(())
 }

@@ -7,32 +7,27 @@ mod execute;
 mod money;
 mod parameters;
 mod query;
+mod state;
 
 use wmall_ledger::council;
 
 pub use self::action::Act;
-pub use self::basket::{BASKET, Listing, MAX_LISTINGS, Valued, basket};
+pub use self::basket::{MAX_LISTINGS, Valued, basket};
 pub(crate) use self::error::Error;
 use self::execute::open;
+use self::money::WITHDRAWALS;
 pub use self::money::{GATEWAYS, Gateway, Withdrawal, withdrawal_fee};
-use self::money::{ISSUER, WITHDRAWALS};
 pub use self::parameters::WITHDRAWAL_FEE;
 pub use self::query::Backing;
 use self::query::Query;
+pub use self::state::{BASKET, Listing, basket_account, withdrawals_account};
 use crate::exchange::within_limit;
 use crate::modules::prelude::*;
 use crate::payments::{REFERENCE_RULE, once};
 use crate::point::POINT;
 
-/// Returns the account that has the points in the basket.
-pub fn basket_account() -> AccountId {
-    pot(RESERVE_MODULE, basket::POT)
-}
-
-/// Returns the account that issues POINT, and through which paid withdrawals pass.
-pub fn withdrawals_account() -> AccountId {
-    pot(RESERVE_MODULE, ISSUER)
-}
+/// The scheduled action of the upgrade to protocol 4. No withdrawal has these ids.
+const MIGRATION: (u32, u64) = (0, 0);
 
 pub(crate) struct Reserve;
 
@@ -60,12 +55,14 @@ impl Module for Reserve {
         };
         let body = act.body();
         match act {
-            Act::Open { .. } | Act::List { .. } if context.sender != council() => {
+            Act::Open { .. } | Act::Move { .. } | Act::List { .. } if context.sender != council() => {
                 Err(Code::NotCouncil.into())
             }
-            Act::Attest { units: 0, .. } | Act::Withdraw { units: 0, .. } | Act::Redeem { units: 0, .. } => {
-                require(context, false, AMOUNT_RULE)
-            }
+            Act::Attest { units: 0, .. }
+            | Act::Move { units: 0, .. }
+            | Act::WriteOff { units: 0, .. }
+            | Act::Withdraw { units: 0, .. }
+            | Act::Redeem { units: 0, .. } => require(context, false, AMOUNT_RULE),
             Act::Attest { reference, .. } | Act::Withdraw { reference, .. } if reference.is_empty() => {
                 require(context, false, REFERENCE_RULE)
             }
@@ -74,11 +71,17 @@ impl Module for Reserve {
                 basket::list(context, merchant, ceiling, haircut_bps)
             }
             Act::Attest { to, units, reference } => {
-                once(context, &reference, &body, |context| money::attest(context, &to, units))
+                once(context, &reference, &body, |context| money::attest(context, &to, units, &reference))
             }
             Act::Withdraw { gateway, units, reference } => once(context, &reference, &body, |context| {
                 money::withdraw(context, gateway, units, &reference)
             }),
+            Act::Correct { gateway, reference, units } => money::correct(context, gateway, reference, units),
+            Act::Move { from, to, units } => money::move_money(context, &from, to, units),
+            Act::Liquidate { merchant } => basket::liquidate(context, &merchant),
+            Act::WriteOff { merchant, units, reference } => {
+                once(context, &reference, &body, |context| basket::write_off(context, &merchant, units))
+            }
             Act::Pay { withdrawal } => money::decide(context, withdrawal, true),
             Act::Decline { withdrawal } => money::decide(context, withdrawal, false),
             Act::Mint { merchant, units, reference, .. } => once(context, &reference, &body, |context| {
@@ -92,6 +95,9 @@ impl Module for Reserve {
 
     /// Forgets a withdrawal at its deadline, unless it was decided. The ledger returns its hold.
     fn run_due(due: Self::Due, context: &mut Context<'_, '_>) -> Outcome {
+        if due == MIGRATION {
+            return execute::count_burnt(context);
+        }
         let (gateway, id) = due;
         money::remove(context, gateway, id, false);
         Ok(())
@@ -105,7 +111,7 @@ impl Module for Reserve {
             .iter()
             .map(|gateway| gateway.attested)
             .chain(listings.iter().map(|listing| listing.minted));
-        if state.asset(point)?.map(|asset| asset.supply.into()) != Some(sum(backing)) {
+        if sum([state.supply(point)?, state.get(&money::BURNT, &())?.unwrap_or(0)]) != sum(backing) {
             return Ok(Some("the supply of POINT differs from attested money plus basket mints".into()));
         }
         for Gateway { id, attested, pending, .. } in gateways {
@@ -120,5 +126,9 @@ impl Module for Reserve {
             }
         }
         Ok(None)
+    }
+
+    fn migration(from: u16) -> Option<Vec<u8>> {
+        (from < 4).then(|| encode(&MIGRATION))
     }
 }

@@ -3,8 +3,9 @@
 use wmall_ledger::HoldTerms;
 
 use super::error::Error;
-use super::parameters::{DAILY_LIMIT, DEADLINE, MAX_DEPOSIT, WITHDRAWAL_FEE};
-use crate::members::{self, Role};
+use super::parameters::{CORRECTION, DAILY_LIMIT, DEADLINE, MAX_DEPOSIT, WITHDRAWAL_FEE};
+use super::state::ISSUER;
+use crate::members::{self, Role, Status};
 use crate::modules::prelude::*;
 use crate::point::point;
 use crate::wmall::pay_income;
@@ -13,8 +14,11 @@ use crate::wmall::pay_income;
 pub const GATEWAYS: Table<Position, Gateway> = Table::new(RESERVE_MODULE, "gateways");
 /// The open withdrawals, by the gateway's member id and their own id.
 pub(super) const WITHDRAWALS: Table<Position, Withdrawal> = Table::new(RESERVE_MODULE, "withdrawals");
-/// The account that issues POINT.
-pub(super) const ISSUER: &str = "issuer";
+/// The recipient and the amount of each attestation, and the time until which its gateway can correct it.
+const ATTESTATIONS: Table<(AccountId, String), (AccountId, u64, u64)> =
+    Table::new(RESERVE_MODULE, "attestations");
+/// The POINT that holders burnt before protocol 4. Its backing remains.
+pub(super) const BURNT: Table<(), u64> = Table::new(RESERVE_MODULE, "burnt");
 
 /// The money that a gateway holds for POINT. Amounts are in units of POINT.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
@@ -75,7 +79,7 @@ fn active(context: &Context<'_, '_>, account: AccountId) -> Outcome<Gateway> {
     }))
 }
 
-pub(super) fn attest(context: &mut Context<'_, '_>, to: &AccountId, units: u64) -> Outcome {
+pub(super) fn attest(context: &mut Context<'_, '_>, to: &AccountId, units: u64, reference: &str) -> Outcome {
     let mut gateway = active(context, context.sender)?;
     let limit = context.parameter(&DAILY_LIMIT);
     if units > context.parameter(&MAX_DEPOSIT)
@@ -85,6 +89,13 @@ pub(super) fn attest(context: &mut Context<'_, '_>, to: &AccountId, units: u64) 
     }
     gateway.attested = add(gateway.attested, units)?;
     context.put(&GATEWAYS, &Position(gateway.id.into()), &gateway);
+    if context.protocol() >= 4 {
+        context.put(
+            &ATTESTATIONS,
+            &(gateway.account, reference.into()),
+            &(*to, units, after(context, &CORRECTION)),
+        );
+    }
     mint(context, to, units)
 }
 
@@ -111,7 +122,7 @@ pub(super) fn withdraw(
     let withdrawal = Withdrawal { id, holder, units, fee, reference: reference.into(), until_ms };
     context.put(&WITHDRAWALS, &position(gateway.id, id.into()), &withdrawal);
     context.put(&GATEWAYS, &Position(gateway.id.into()), &gateway);
-    context.schedule(Time(until_ms), encode(&(gateway.id, id)));
+    context.schedule_named(Priority::User, Time(until_ms), &id, encode(&(gateway.id, id)));
     Ok(())
 }
 
@@ -132,12 +143,17 @@ pub(super) fn remove(
     }
     context.put(&GATEWAYS, &of_gateway, &gateway);
     context.delete(&WITHDRAWALS, &at);
+    context.cancel_named(Priority::User, Time(withdrawal.until_ms), &id);
     Some(withdrawal)
 }
 
 /// Pays or declines one of the sender's withdrawals.
 pub(super) fn decide(context: &mut Context<'_, '_>, id: u64, is_paid: bool) -> Outcome {
-    let gateway = members::member(context, &context.sender)?.id;
+    let gateway = members::member(context, &context.sender)?;
+    if is_paid && context.protocol() >= 4 {
+        gateway.check(Role::Gateway)?;
+    }
+    let gateway = gateway.id;
     let Withdrawal { units, fee, .. } =
         remove(context, gateway, id, is_paid).ok_or(Error::UnknownWithdrawal)?;
     if !is_paid {
@@ -152,4 +168,64 @@ pub(super) fn decide(context: &mut Context<'_, '_>, id: u64, is_paid: bool) -> O
 /// Returns the fee that is paid on top of a withdrawal, rounded up.
 pub fn withdrawal_fee(units: u64, rate_bps: u64) -> u64 {
     u128::from(units).saturating_mul(rate_bps.into()).div_ceil(BPS.into()).try_into().unwrap_or(u64::MAX)
+}
+
+/// Lowers a gateway's attested money, except what open withdrawals need.
+fn lower(context: &mut Context<'_, '_>, gateway: &AccountId, units: u64) -> Outcome {
+    let at = Position(members::member(context, gateway)?.id.into());
+    let mut gateway = context.get(&GATEWAYS, &at).ok_or(Error::NotAttested)?;
+    gateway.attested = gateway
+        .attested
+        .checked_sub(units)
+        .filter(|left| *left >= gateway.pending)
+        .ok_or(Error::NotAttested)?;
+    context.put(&GATEWAYS, &at, &gateway);
+    Ok(())
+}
+
+pub(super) fn correct(
+    context: &mut Context<'_, '_>,
+    gateway: AccountId,
+    reference: String,
+    units: u64,
+) -> Outcome {
+    let key = (gateway, reference);
+    let (holder, before, until_ms) = context.get(&ATTESTATIONS, &key).ok_or(Error::UnknownAttestation)?;
+    let sender = context.sender;
+    if !([holder, wmall_ledger::council()].contains(&sender)
+        || sender == gateway && context.time.0 < until_ms)
+    {
+        return Err(Error::CannotCorrect.into());
+    }
+    require(
+        context,
+        units <= before,
+        "a correction only lowers an attestation; attest the rest under a new reference",
+    )?;
+    require(context, crate::account_name(&holder).is_none(), "the ledger's own accounts return nothing")?;
+    if let excess @ 1.. = before.saturating_sub(units) {
+        context.pot(ISSUER);
+        context.reclaim(&holder, point(context)?, excess)?;
+        context.put(&ATTESTATIONS, &key, &(holder, units, until_ms));
+        lower(context, &gateway, excess)?;
+    }
+    Ok(())
+}
+
+pub(super) fn move_money(
+    context: &mut Context<'_, '_>,
+    from: &AccountId,
+    to: AccountId,
+    units: u64,
+) -> Outcome {
+    require(
+        context,
+        members::member(context, from)?.status == Status::Revoked,
+        "only a revoked gateway's money can be moved",
+    )?;
+    lower(context, from, units)?;
+    let mut gateway = active(context, to)?;
+    gateway.attested = add(gateway.attested, units)?;
+    context.put(&GATEWAYS, &Position(gateway.id.into()), &gateway);
+    Ok(())
 }

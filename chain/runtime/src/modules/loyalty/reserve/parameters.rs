@@ -6,10 +6,13 @@ use crate::point::MAX_AMOUNT;
 parameters! {
     [since 2]
     MAX_DEPOSIT = "reserve.max_deposit", 10_000_000_000, (1, MAX_AMOUNT),
-        "Largest deposit that a gateway can attest, in units of POINT";
+        "Largest deposit that a gateway can attest, in 0.0001 POINT";
     DAILY_LIMIT = "reserve.daily_limit", 100_000_000_000, (0, MAX_AMOUNT),
-        "Total that a gateway can attest per UTC day, in units of POINT";
+        "Total that a gateway can attest per UTC day, in 0.0001 POINT";
     WITHDRAWAL_FEE = "reserve.withdrawal_fee_bps", 10, (0, 1000), "Fee on a withdrawal, in basis points";
     DEADLINE = "reserve.withdrawal_deadline_s", 3 * DAY_S, (10, 30 * DAY_S),
         "Time for a gateway to pay a withdrawal, in seconds";
+    [since 4]
+    CORRECTION = "reserve.correction_s", DAY_S, (0, 30 * DAY_S),
+        "Time in which a gateway can lower its own attestation, in seconds";
 }

@@ -1,7 +1,8 @@
 //! Queries of the reserve module.
 
-use super::basket::{BASKET, Valued, basket, redemption_cost};
+use super::basket::{Valued, basket, redemption_cost};
 use super::money::{GATEWAYS, Gateway, WITHDRAWALS, Withdrawal};
+use super::state::BASKET;
 use crate::exchange::Market;
 use crate::members::MEMBERS;
 use crate::modules::prelude::*;
@@ -64,7 +65,8 @@ pub(super) fn backing(state: Reader<'_>, at_ms: u64) -> Result<Option<Backing>, 
     let basket = basket(state, at_ms)?;
     let minted = basket.iter().map(|valued| valued.listing.minted).fold(0, u64::saturating_add);
     let gateways = page(state, &GATEWAYS, 0..=u32::MAX.into(), PAGE)?;
-    Ok(Some(Backing { asset, supply, money: supply.saturating_sub(minted), minted, gateways, basket }))
+    let money = all(state, &GATEWAYS)?.iter().map(|gateway| gateway.attested).fold(0, u64::saturating_add);
+    Ok(Some(Backing { asset, supply, money, minted, gateways, basket }))
 }
 
 impl ModuleQuery for Query {
@@ -87,7 +89,7 @@ impl ModuleQuery for Query {
                 })
             }
             Self::Quote { merchant, units, redeem, at_ms } => {
-                let Some(market) = Market::read(state, &merchant, at_ms)? else {
+                let Some(market) = Market::read(&state, &merchant, at_ms)? else {
                     return Ok(Response::Quote(None));
                 };
                 let listing = state.get(&BASKET, &Position(market.program.asset.0.into()))?;

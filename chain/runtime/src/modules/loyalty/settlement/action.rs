@@ -81,4 +81,8 @@ impl Action for Act {
     fn outgoing(&self, _: AssetId) -> u64 {
         if let Self::Deposit { units, .. } = self { *units } else { 0 }
     }
+
+    fn is_exit(&self) -> bool {
+        matches!(self, Self::Withdraw { .. } | Self::Deposit { .. })
+    }
 }

@@ -20,6 +20,8 @@ pub(crate) struct Posting {
     pub(crate) units: u64,
     /// The merchant's fee on the movement.
     pub(crate) fee_bps: u64,
+    /// The units of points that were traded.
+    pub(crate) points: u64,
 }
 
 /// A request of another module.
@@ -27,6 +29,7 @@ pub(crate) struct Posting {
 pub(super) enum Request {
     Post(Posting),
     Sale(Sale),
+    Spent { merchant: AccountId, points: u64 },
 }
 
 /// Makes a movement, and adds it to the merchant's open statement. The calling module must be in [`POSTERS`].
@@ -76,8 +79,9 @@ pub(super) fn deposit(context: &mut Context<'_, '_>, merchant: &Member, units: u
 pub(super) fn withdraw(context: &mut Context<'_, '_>, merchant: &Member, units: u64) -> Outcome {
     merchant.check_not_suspended()?;
     let mut deposit = load(context, merchant)?;
-    if units > deposit.excess() {
-        let reason = format!("the deposit has an excess of only {}", in_point(&deposit.excess()));
+    let excess = deposit.excess_over(super::liability::cover(context, merchant)?);
+    if units > excess {
+        let reason = format!("the deposit has an excess of only {}", in_point(&excess));
         return Err(context.reject(Error::BelowRequiredDeposit.into(), reason));
     }
     transfer(context, &mut deposit.open, LineKind::Withdrawal, units, &merchant.account)?;
@@ -126,4 +130,12 @@ pub(super) fn rule(
     let rule = format!("a refund cannot exceed the statement's fee of {}", in_point(&fee));
     require(context, ruling.refund <= fee, &rule)?;
     periods::pay(context, &merchant, Statement { ruling: Some(ruling), ..statement })
+}
+
+/// Reports that the sender has spent points, so that the deposit need not cover them as bought ones.
+pub(crate) fn release_cover(context: &mut Context<'_, '_>, merchant: &AccountId, points: u64) -> Outcome {
+    if context.protocol() < 4 {
+        return Ok(());
+    }
+    call(context, SETTLEMENT_MODULE, &Request::Spent { merchant: *merchant, points })
 }

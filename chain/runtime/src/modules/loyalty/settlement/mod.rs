@@ -3,6 +3,7 @@
 mod action;
 mod error;
 mod execute;
+mod liability;
 mod parameters;
 mod periods;
 mod query;
@@ -12,8 +13,10 @@ mod state;
 pub use self::action::Act;
 use self::error::Error;
 pub use self::execute::obstacle;
-pub(crate) use self::execute::{Posting, check_standing, post, record_sale};
+pub(crate) use self::execute::{Posting, check_standing, post, record_sale, release_cover};
 use self::execute::{Request, deposit, dispute, rule, unpaid, withdraw};
+pub(crate) use self::liability::reserved;
+pub use self::liability::{LIABILITIES, Liability};
 use self::periods::{Due, Event, load, save, transfer};
 use self::query::Query;
 pub use self::query::overdue;
@@ -29,7 +32,7 @@ use crate::payments::once;
 use crate::point::POINT;
 
 /// The modules that may post lines.
-const POSTERS: &[u16] = &[EXCHANGE_MODULE, MALL_MODULE];
+const POSTERS: &[u16] = &[EXCHANGE_MODULE, RESERVE_MODULE, MALL_MODULE];
 
 pub(crate) struct Settlement;
 
@@ -85,13 +88,17 @@ impl Module for Settlement {
 
     /// Serves [`post`] and [`record_sale`].
     fn serve(caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
-        let Posting { merchant, kind, units, fee_bps } = match decoded(request)? {
+        let Posting { merchant, kind, units, points, fee_bps } = match decoded(request)? {
             Request::Post(posting) => posting,
             Request::Sale(sale) if caller == MALL_MODULE => {
                 sales::book(context, members::member(context, &sale.merchant)?.id, &sale);
                 return Ok(());
             }
-            Request::Sale(_) => return Err(Fault::Forbidden.into()),
+            Request::Spent { merchant, points } if [POINTS_MODULE, RESERVE_MODULE].contains(&caller) => {
+                liability::change_bought(context, &merchant, |own| own.saturating_sub(points));
+                return Ok(());
+            }
+            Request::Sale(_) | Request::Spent { .. } => return Err(Fault::Forbidden.into()),
         };
         if !POSTERS.contains(&caller) || !kind.is_net() || kind == LineKind::Fee {
             return Err(Fault::Forbidden.into());
@@ -105,6 +112,9 @@ impl Module for Settlement {
         const WHOLE: u128 = BPS as u128;
         deposit.open.book(LineKind::Fee, u64::try_from(accrued / WHOLE).map_err(|_| Code::Overflow)?)?;
         deposit.fee_remainder = (accrued % WHOLE) as u64;
+        if context.protocol() >= 4 {
+            liability::count_trade(context, &merchant.account, kind, points, deposit.open.closing)?;
+        }
         save(context, &merchant, deposit);
         Ok(())
     }
@@ -141,8 +151,19 @@ impl Module for Settlement {
     }
 
     fn readers(key: &Key, state: Reader<'_>) -> Result<Vec<Audience>, StateError> {
-        let Some(at) = STATEMENTS.position_of(key) else { return Ok(Vec::new()) };
-        Ok(Vec::from_iter(state.get(&members::ROSTER, &group_of(at))?.map(Audience::Account)))
+        let Some(at) = STATEMENTS.position_of(key).or(LIABILITIES.position_of(key)) else {
+            return Ok(Vec::new());
+        };
+        let arbiters = state
+            .get(&STATEMENTS, &at)?
+            .and_then(|statement| statement.dispute)
+            .map(|_| Audience::Governance);
+        Ok(state
+            .get(&members::ROSTER, &group_of(at))?
+            .map(Audience::Account)
+            .into_iter()
+            .chain(arbiters)
+            .collect())
     }
 
     fn describe_event(event: Event) -> Option<Message> {
@@ -157,5 +178,14 @@ impl Module for Settlement {
                 message!("Statement {period} of {merchant} paid", period, merchant)
             }
         })
+    }
+
+    fn late_disputes(state: Reader<'_>, now_ms: u64) -> Read<usize> {
+        let soon_ms = now_ms.saturating_add(state.value(&parameters::ARBITRATION)?.saturating_mul(500));
+        let mut deadlines = Vec::new();
+        for (at, _) in state.scan(&state::DISPUTES, 0..=u128::MAX, PAGE)? {
+            deadlines.extend(state.get(&STATEMENTS, &at)?.map(|statement| statement.pay_at_ms));
+        }
+        Ok(deadlines.into_iter().filter(|at_ms| *at_ms < soon_ms).count())
     }
 }

@@ -2,11 +2,11 @@
 
 use super::error::Error;
 use super::parameters::{DISPUTE, GRACE, MIN_DEPOSIT, PERIOD};
-use super::sales;
 use super::state::{
     DEPOSITS, DISPUTES, Deposit, LineKind, POT, Period, SHORTFALLS, STATEMENTS, Statement, Volume,
     statement_position,
 };
+use super::{liability, sales};
 use crate::members::{Member, Status};
 use crate::modules::prelude::*;
 use crate::point::point;
@@ -38,10 +38,9 @@ pub(crate) enum Event {
         required: u64,
         cover_by_ms: Option<u64>,
     },
-    Disputed {
-        merchant: AccountId,
-        period: u32,
-    },
+    /// A merchant has disputed a statement.
+    Disputed { merchant: AccountId, period: u32 },
+    /// A statement was paid.
     Paid {
         merchant: AccountId,
         period: u32,
@@ -89,7 +88,7 @@ pub(super) fn transfer(
 fn begin(context: &mut Context<'_, '_>, merchant: &Member, last: Option<&Period>) -> Period {
     let until_ms = after(context, &PERIOD);
     let opening = last.map_or(0, |last| last.closing);
-    context.schedule(Time(until_ms), encode(&Due::Close { merchant: merchant.account }));
+    context.schedule_system(Time(until_ms), encode(&Due::Close { merchant: merchant.account }));
     Period {
         merchant: merchant.account,
         name: merchant.name.clone(),
@@ -129,7 +128,7 @@ pub(super) fn close(context: &mut Context<'_, '_>, merchant: &Member) -> Outcome
     let mean = u64::try_from(sum(deposit.volumes.map(|volume| volume.0)).div_ceil(3)).unwrap_or(u64::MAX);
     // A revoked merchant gets its whole deposit back once its points are no longer sold.
     let floor = if merchant.status == Status::Revoked { 0 } else { context.parameter(&MIN_DEPOSIT) };
-    deposit.required = mean.max(floor);
+    deposit.required = mean.max(floor).max(liability::close(context, merchant, period.number)?);
     deposit.withheld = deposit.withheld.saturating_add(period.proceeds());
     let is_short = period.closing < deposit.required;
     if is_short {
@@ -160,8 +159,10 @@ pub(super) fn close(context: &mut Context<'_, '_>, merchant: &Member) -> Outcome
 /// Stores a statement, and schedules its payment.
 pub(super) fn schedule_payment(context: &mut Context<'_, '_>, merchant: &Member, statement: &Statement) {
     let period = statement.period.number;
+    cancel_payment(context, merchant, period);
     context.put(&STATEMENTS, &statement_position(merchant.id, period), statement);
-    context.schedule(Time(statement.pay_at_ms), encode(&Due::Pay { merchant: merchant.account, period }));
+    let due = encode(&Due::Pay { merchant: merchant.account, period });
+    context.schedule_named(Priority::System, Time(statement.pay_at_ms), &(merchant.id, period), due);
 }
 
 /// Pays a statement: its fee, less any refund, as income, and its net to the merchant.
@@ -174,13 +175,24 @@ pub(super) fn pay(context: &mut Context<'_, '_>, merchant: &Member, mut statemen
     pay_income(context, &pot, Some(merchant.account), fee)?;
     deposit.open.book(LineKind::Refund, refund)?;
     deposit.withheld = deposit.withheld.saturating_sub(period.proceeds());
-    let payout = period.proceeds().min(deposit.open.closing.saturating_sub(deposit.required));
+    let is_frozen = context.protocol() >= 4 && merchant.status == Status::Suspended;
+    let kept = if is_frozen { u64::MAX } else { deposit.required.max(liability::cover(context, merchant)?) };
+    let payout = period.proceeds().min(deposit.open.closing.saturating_sub(kept));
     transfer(context, &mut deposit.open, LineKind::Payout, payout, &merchant.account)?;
     save(context, merchant, deposit);
     emit(context, NAME, &Event::Paid { merchant: merchant.account, period: period.number, payout, refund });
     let at = statement_position(merchant.id, period.number);
+    cancel_payment(context, merchant, period.number);
     statement.paid = Some(payout);
     context.put(&STATEMENTS, &at, &statement);
     context.delete(&DISPUTES, &at);
     Ok(())
+}
+
+fn cancel_payment(context: &mut Context<'_, '_>, merchant: &Member, period: u32) {
+    if context.protocol() >= 4
+        && let Some(stored) = context.get(&STATEMENTS, &statement_position(merchant.id, period))
+    {
+        context.cancel_named(Priority::System, Time(stored.pay_at_ms), &(merchant.id, period));
+    }
 }

@@ -1,5 +1,6 @@
 //! Queries of the settlement module.
 
+use super::liability::{Liability, liability};
 use super::sales::SALES_LINES;
 use super::state::{DEPOSITS, DISPUTES, Deposit, Line, SHORTFALLS, STATEMENTS, Statement};
 use crate::members::MEMBERS;
@@ -27,6 +28,8 @@ pub(crate) enum Query {
     Disputes,
     /// The lines that a shop's closed orders will add to the open statement.
     Sales(AccountId),
+    /// A merchant's points in the open statement, and their cover at a time. It is null before protocol 4.
+    Liability { merchant: AccountId, at_ms: u64 },
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -36,6 +39,7 @@ pub(crate) enum Response {
     Deposit(Option<Deposit>),
     Statements(Vec<Statement>),
     Sales(Vec<Line>),
+    Liability(Option<Liability>),
 }
 
 impl ModuleQuery for Query {
@@ -43,7 +47,7 @@ impl ModuleQuery for Query {
 
     fn audience(&self) -> Audience {
         match *self {
-            Self::Deposit(_) => Audience::Everyone,
+            Self::Liability { .. } | Self::Deposit(_) => Audience::Everyone,
             Self::Statements { merchant, .. } | Self::Sales(merchant) => Audience::Account(merchant),
             Self::Disputes => Audience::Governance,
         }
@@ -63,6 +67,9 @@ impl ModuleQuery for Query {
             }
             Self::Sales(merchant) => Response::Sales(
                 state.get(&SALES_LINES, &Position(id(&merchant)?.into()))?.unwrap_or_default(),
+            ),
+            Self::Liability { merchant, at_ms } => Response::Liability(
+                (state.protocol()?.0 >= 4).then(|| liability(&state, &merchant, at_ms)).transpose()?,
             ),
             Self::Disputes => {
                 let open = state.scan(&DISPUTES, 0..=u128::MAX, PAGE)?;

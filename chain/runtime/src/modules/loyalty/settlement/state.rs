@@ -180,6 +180,11 @@ impl Deposit {
             .into_iter()
             .fold(self.open.closing, u64::saturating_sub)
     }
+
+    /// Like [`Self::excess`], for a deposit that must also keep `cover` for the merchant's points.
+    pub fn excess_over(&self, cover: u64) -> u64 {
+        self.excess().min(self.open.closing.saturating_sub(cover))
+    }
 }
 
 /// An arbiter's decision.

@@ -17,6 +17,8 @@ pub enum Side {
     Lock { asset: AssetId },
     /// This chain issues vouchers, as a new asset.
     Vouchers { symbol: String, decimals: u8 },
+    /// Like `Vouchers`, but only for transfers that lock the peer's asset `of`. Both chains need protocol 4.
+    BoundVouchers { of: AssetId, symbol: String, decimals: u8 },
 }
 
 /// An action of the channels module. A `proof` is the encoding of a certified checkpoint of the peer, followed by a
@@ -69,6 +71,21 @@ pub enum Act {
         #[serde(with = "Base64")]
         proof: Vec<u8>,
     },
+    /// The council stops all transfers over a bridge, or lets them go on.
+    Pause {
+        #[serde(with = "Hexadecimal")]
+        peer: [u8; 32],
+        paused: bool,
+    },
+    /// The council points a bridge at the peer's successor, whose first validators are given. Funds and transfers carry over.
+    Repoint {
+        #[serde(with = "Hexadecimal")]
+        peer: [u8; 32],
+        #[serde(with = "Hexadecimal")]
+        successor: [u8; 32],
+        #[serde(with = "HexadecimalList")]
+        validators: Vec<PublicKey>,
+    },
 }
 
 impl Act {
@@ -82,9 +99,13 @@ impl Act {
 #[serde(rename_all = "snake_case")]
 #[schemars(rename = "ChannelsEvent")]
 pub(crate) enum Event {
+    /// A transfer has left this chain.
     Sent(Transfer),
+    /// A transfer has arrived on this chain.
     Claimed(Transfer),
+    /// The peer has paid a transfer.
     Delivered(Transfer),
+    /// A transfer has expired, and was refunded.
     Refunded(Transfer),
 }
 
@@ -101,6 +122,13 @@ impl Action for Act {
                     peer
                 )
                 .note("decimals", decimals),
+                Side::BoundVouchers { of, symbol, decimals } => say!(
+                    "[Open|Opened] a bridge that issues the vouchers {symbol} for asset {of} of chain {peer}",
+                    symbol,
+                    of = of.0,
+                    peer
+                )
+                .note("decimals", decimals),
             }
             .note("epoch", epoch)
             .note("validators", Part::keys(validators)),
@@ -111,6 +139,14 @@ impl Action for Act {
             }
             Self::Claim { peer, id, .. } => say!("[Claim|Claimed] transfer {id} of chain {peer}", id, peer),
             Self::Settle { id, .. } => say!("[Settle|Settled] transfer {id}", id),
+            Self::Pause { peer, paused: true } => say!("[Pause|Paused] the bridge to chain {peer}", peer),
+            Self::Pause { peer, .. } => say!("[Resume|Resumed] the bridge to chain {peer}", peer),
+            Self::Repoint { peer, successor, validators } => say!(
+                "[Point|Pointed] the bridge to chain {peer} at its successor {successor}",
+                peer,
+                successor
+            )
+            .note("validators", Part::keys(validators)),
         }
     }
 
@@ -120,11 +156,37 @@ impl Action for Act {
     }
 
     fn electorate(&self) -> Option<Electorate> {
-        matches!(self, Self::Connect { .. }).then_some(Electorate::Seats)
+        matches!(self, Self::Connect { .. } | Self::Pause { .. } | Self::Repoint { .. })
+            .then_some(Electorate::Seats)
     }
 
     /// The action does not name its asset, so this counts it for any.
     fn outgoing(&self, _: AssetId) -> u64 {
         if let Self::Send { units, .. } = self { *units } else { 0 }
+    }
+
+    fn since(&self) -> u16 {
+        if matches!(
+            self,
+            Self::Pause { .. }
+                | Self::Repoint { .. }
+                | Self::Connect { side: Side::BoundVouchers { .. }, .. }
+        ) {
+            4
+        } else {
+            0
+        }
+    }
+
+    fn is_protective(&self) -> bool {
+        matches!(self, Self::Pause { paused: true, .. })
+    }
+
+    fn is_exit(&self) -> bool {
+        matches!(self, Self::Send { .. })
+    }
+
+    fn is_appointed_duty(&self) -> bool {
+        matches!(self, Self::Follow { .. })
     }
 }

@@ -22,4 +22,10 @@ errors! {
     NotCovered = 1805, "not_covered",
         "the other chain would take more than is locked for it",
         "report this to both councils, because the other chain has issued too many vouchers";
+    BridgePaused = 1806, "bridge_paused",
+        "the council has paused the bridge",
+        "wait until the council runs `wmall bridge resume`";
+    OtherAsset = 1807, "other_asset",
+        "the other chain has locked another asset than the vouchers stand for",
+        "let the transfer expire, and have one council run `wmall bridge connect` again";
 }

@@ -5,7 +5,9 @@ use wmall_rbft::{ChainId, Digest, Epoch, ValidatorSet, Zip215};
 
 use super::action::{Event, NAME, Side};
 use super::error::Error;
-use super::state::{CLAIMED, LOCKED, NEXT_ID, OUTBOX, PEER_IDS, PEERS, Peer, Transfer};
+use super::state::{
+    BOUND_OUTBOX, CLAIMED, LINKS, LOCKED, Link, NEXT_ID, OUTBOX, PEER_IDS, PEERS, Peer, Transfer,
+};
 use crate::assets::MAX_DECIMALS;
 use crate::modules::prelude::*;
 
@@ -15,7 +17,7 @@ const MAX_TIMEOUT_MS: u64 = 30 * DAY_MS;
 const SIGNATURE_WORK: u64 = 4096;
 
 pub(super) fn peer(context: &Context<'_, '_>, chain: &[u8; 32]) -> Outcome<Peer> {
-    context.get(&PEERS, chain).ok_or(Error::UnknownPeer.into())
+    context.get(&PEERS, &link(context, chain).peer).ok_or(Error::UnknownPeer.into())
 }
 
 pub(super) fn connect(context: &mut Context<'_, '_>, mut peer: Peer, side: Side) -> Outcome {
@@ -23,7 +25,18 @@ pub(super) fn connect(context: &mut Context<'_, '_>, mut peer: Peer, side: Side)
         return Err(Code::NotCouncil.into());
     }
     let mut all = context.get(&PEER_IDS, &()).unwrap_or_default();
+    let mut link = link(context, &link(context, &peer.chain).peer);
+    peer.chain = link.peer;
+    let known = if context.protocol() >= 4 { context.get(&PEERS, &peer.chain) } else { None };
+    if let Some(known) = &known
+        && is_unused(context, known)?
+    {
+        all.retain(|id| *id != known.chain);
+        peer.epoch = known.epoch;
+        peer.validators.clone_from(&known.validators);
+    }
     require(context, !all.contains(&peer.chain), "the chain is already connected")?;
+    link.bound = if let Side::BoundVouchers { of, .. } = side { Some(of) } else { None };
     let has_room = peer.chain != context.chain.0.0 && all.len() < MAX_PEERS;
     require(context, has_room, "a chain connects to at most 256 others, and not to itself")?;
     require(
@@ -33,7 +46,7 @@ pub(super) fn connect(context: &mut Context<'_, '_>, mut peer: Peer, side: Side)
     )?;
     match side {
         Side::Lock { asset } => peer.asset = context.asset(asset).map(|_| asset).ok_or(Code::UnknownAsset)?,
-        Side::Vouchers { symbol, decimals } => {
+        Side::Vouchers { symbol, decimals } | Side::BoundVouchers { symbol, decimals, .. } => {
             require(context, decimals <= MAX_DECIMALS, "an asset has at most 18 decimals")?;
             let issuer = context.pot(LOCKED);
             peer.asset =
@@ -45,6 +58,9 @@ pub(super) fn connect(context: &mut Context<'_, '_>, mut peer: Peer, side: Side)
     // A proof of absence shows a neighbouring entry. With these two, that is never an entry of another table.
     (0..2).for_each(|id| context.put(&CLAIMED, &(context.chain.0.0, id), &()));
     all.push(peer.chain);
+    if context.protocol() >= 4 {
+        save_link(context, &link);
+    }
     context.put(&PEER_IDS, &(), &all);
     context.put(&PEERS, &peer.chain, &peer);
     Ok(())
@@ -58,8 +74,8 @@ fn check(context: &mut Context<'_, '_>, peer: &Peer, certified: &CertifiedCheckp
         return Err(context.reject(Error::NotCertified.into(), reason));
     }
     context.charge(SIGNATURE_WORK.saturating_mul(peer.validators.len() as u64));
-    let client =
-        LightClient::trusting(ChainId(Digest(peer.chain)), checkpoint).map_err(|_| Error::NotCertified)?;
+    let client = LightClient::trusting(ChainId(Digest(link(context, &peer.chain).trusted)), checkpoint)
+        .map_err(|_| Error::NotCertified)?;
     client.check(certified, &Zip215).map_err(|why| context.reject(Error::NotCertified.into(), why))
 }
 
@@ -95,6 +111,7 @@ pub(super) fn send(
     units: u64,
     timeout_ms: u64,
 ) -> Outcome {
+    open_link(context, &peer)?;
     require(context, units > 0, AMOUNT_RULE)?;
     require(
         context,
@@ -117,6 +134,9 @@ pub(super) fn send(
         Transfer { id, peer: peer.chain, from, to, units, is_return: peer.is_voucher, deadline_ms };
     context.put(&NEXT_ID, &(), &add(id, 1)?);
     context.put(&OUTBOX, &Position(id.into()), &transfer);
+    if context.protocol() >= 4 && !peer.is_voucher {
+        context.put(&BOUND_OUTBOX, &Position(id.into()), &(transfer, peer.asset));
+    }
     emit(context, NAME, &Event::Sent(transfer));
     Ok(())
 }
@@ -136,11 +156,21 @@ pub(super) fn claim(context: &mut Context<'_, '_>, peer: Peer, id: u64, proof: &
     if context.get(&CLAIMED, &(peer.chain, id)).is_some() {
         return Err(Error::TransferDone.into());
     }
-    let (entry, _) = proven(context, &peer, &OUTBOX.key(&Position(id.into())), proof)?;
-    let is_ours = |transfer: &Transfer| {
-        transfer.peer == context.chain.0.0 && transfer.is_return != peer.is_voucher && transfer.units > 0
+    let link = open_link(context, &peer)?;
+    let at = Position(id.into());
+    let key = if link.bound.is_some() { BOUND_OUTBOX.key(&at) } else { OUTBOX.key(&at) };
+    let entry = proven(context, &peer, &key, proof)?.0.unwrap_or_default();
+    let entry = match link.bound {
+        None => decode(&entry).ok(),
+        Some(bound) => match decode::<(Transfer, AssetId)>(&entry) {
+            Ok((_, asset)) if asset != bound => return Err(Error::OtherAsset.into()),
+            found => found.ok().map(|(transfer, _)| transfer),
+        },
     };
-    let transfer = entry.and_then(|entry| decode(&entry).ok()).filter(is_ours).ok_or(Error::NotCertified)?;
+    let is_ours = |transfer: &Transfer| {
+        transfer.peer == link.own && transfer.is_return != peer.is_voucher && transfer.units > 0
+    };
+    let transfer = entry.filter(is_ours).ok_or(Error::NotCertified)?;
     if context.time.0 > transfer.deadline_ms {
         return Err(Error::TransferExpired.into());
     }
@@ -152,7 +182,7 @@ pub(super) fn claim(context: &mut Context<'_, '_>, peer: Peer, id: u64, proof: &
 pub(super) fn settle(context: &mut Context<'_, '_>, id: u64, proof: &[u8]) -> Outcome {
     let transfer = context.get(&OUTBOX, &Position(id.into())).ok_or(Error::TransferDone)?;
     let peer = peer(context, &transfer.peer)?;
-    let key = CLAIMED.key(&(context.chain.0.0, id));
+    let key = CLAIMED.key(&(open_link(context, &peer)?.own, id));
     let event = match proven(context, &peer, &key, proof)? {
         (Some(_), _) => Event::Delivered(transfer),
         // Block times never go back, so no later block of the peer can claim it.
@@ -163,6 +193,57 @@ pub(super) fn settle(context: &mut Context<'_, '_>, id: u64, proof: &[u8]) -> Ou
         (None, _) => return Err(Error::TransferOpen.into()),
     };
     context.delete(&OUTBOX, &Position(id.into()));
+    if context.protocol() >= 4 {
+        context.delete(&BOUND_OUTBOX, &Position(id.into()));
+    }
     emit(context, NAME, &event);
     Ok(())
+}
+
+fn link(context: &Context<'_, '_>, chain: &[u8; 32]) -> Link {
+    let stored = if context.protocol() >= 4 { context.get(&LINKS, chain) } else { None };
+    stored.unwrap_or(Link::new(context.chain.0.0, *chain))
+}
+
+fn open_link(context: &Context<'_, '_>, peer: &Peer) -> Outcome<Link> {
+    Some(link(context, &peer.chain)).filter(|link| !link.is_paused).ok_or(Error::BridgePaused.into())
+}
+
+fn save_link(context: &mut Context<'_, '_>, link: &Link) {
+    [link.peer, link.trusted].iter().for_each(|id| context.put(&LINKS, id, link));
+}
+
+/// Whether a bridge has no funds and no open transfers, so that its asset can change.
+fn is_unused(context: &Context<'_, '_>, peer: &Peer) -> Outcome<bool> {
+    let open = context.scan(&OUTBOX, 0..=u128::MAX, PAGE);
+    let funds = if peer.is_voucher { context.supply(peer.asset)? } else { peer.locked };
+    Ok(funds == 0 && open.len() < PAGE && open.iter().all(|(_, transfer)| transfer.peer != peer.chain))
+}
+
+pub(super) fn pause(context: &mut Context<'_, '_>, chain: &[u8; 32], is_paused: bool) -> Outcome {
+    save_link(context, &Link { is_paused, ..link(context, &peer(context, chain)?.chain) });
+    Ok(())
+}
+
+pub(super) fn repoint(
+    context: &mut Context<'_, '_>,
+    known: Peer,
+    trusted: [u8; 32],
+    validators: Vec<PublicKey>,
+) -> Outcome {
+    require(context, peer(context, &trusted).is_err(), "the successor is already connected")?;
+    require(context, ValidatorSet::new(Epoch(0), validators.clone()).is_ok(), "the validators are invalid")?;
+    save_link(context, &Link { trusted, ..link(context, &known.chain) });
+    context.put(&PEERS, &known.chain, &Peer { epoch: 0, validators, ..known });
+    Ok(())
+}
+
+/// Carries the bridges over to a successor chain.
+pub(super) fn succeed(context: &mut Context<'_, '_>, predecessor: [u8; 32]) {
+    let Some(peers) = context.get(&PEER_IDS, &()) else { return };
+    for peer in peers {
+        save_link(context, &context.get(&LINKS, &peer).unwrap_or(Link::new(predecessor, peer)));
+    }
+    // Peers may have claimed transfers that the predecessor made after its last snapshot.
+    context.put(&NEXT_ID, &(), &context.get(&NEXT_ID, &()).unwrap_or(0).saturating_add(1 << 32));
 }

@@ -18,7 +18,7 @@ use self::error::Error;
 use self::execute::{claim, connect, follow, peer, send, settle};
 use self::query::{Query, peers};
 use self::state::LOCKED;
-pub use self::state::{CLAIMED, OUTBOX, PEERS, Peer, Transfer};
+pub use self::state::{BOUND_OUTBOX, CLAIMED, LINKS, Link, OUTBOX, PEERS, Peer, Transfer};
 use crate::framework::module::Sections;
 use crate::modules::prelude::*;
 use crate::payments::once;
@@ -50,7 +50,8 @@ impl Module for Channels {
     const HAS_DECISIONS: bool = true;
     const ERRORS: &'static [ResultCode] = Error::ALL;
     // Anyone may relay a transfer.
-    const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&PEERS, &OUTBOX, &CLAIMED];
+    const PUBLIC_TABLES: &'static [&'static dyn AnyTable] =
+        &[&PEERS, &OUTBOX, &CLAIMED, &LINKS, &BOUND_OUTBOX];
 
     type Act = Act;
     type Due = NoDue;
@@ -74,11 +75,24 @@ impl Module for Channels {
                 })
             }
             Act::Claim { peer: chain, id, proof } => claim(context, peer(context, &chain)?, id, &proof),
+            Act::Pause { .. } | Act::Repoint { .. } if context.sender != wmall_ledger::council() => {
+                Err(Code::NotCouncil.into())
+            }
+            Act::Pause { peer, paused } => execute::pause(context, &peer, paused),
+            Act::Repoint { peer: chain, successor, validators } => {
+                execute::repoint(context, peer(context, &chain)?, successor, validators)
+            }
             Act::Settle { id, proof } => settle(context, id, &proof),
         }
     }
 
-    fn launch(section: Section, _: &Genesis, _: &mut Launch<'_>) -> Result<(), BadGenesis> {
+    fn launch(section: Section, genesis: &Genesis, launch: &mut Launch<'_>) -> Result<(), BadGenesis> {
+        if let Some(predecessor) = genesis.predecessor.as_ref().filter(|_| launch.protocol() >= 4) {
+            launch.run(CHANNELS_MODULE, |context| {
+                execute::succeed(context, predecessor.chain);
+                Ok(())
+            })?;
+        }
         match section.name {
             Some(name) if !is_text(&name, 64) => Err(BadGenesis::Section("a name has 1 to 64 bytes".into())),
             _ => Ok(()),

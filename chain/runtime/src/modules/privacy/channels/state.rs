@@ -56,3 +56,34 @@ pub struct Transfer {
     /// The peer's last block time at which it can be claimed, in milliseconds since the Unix epoch.
     pub deadline_ms: u64,
 }
+
+/// The link of each bridge, under every id that its peer has had. A bridge from before protocol 4 may have none.
+pub const LINKS: Table<[u8; 32], Link> = Table::new(CHANNELS_MODULE, "links");
+/// The entries of [`OUTBOX`] that lock an asset, with that asset. Needs protocol 4.
+pub const BOUND_OUTBOX: Table<Position, (Transfer, AssetId)> = Table::new(CHANNELS_MODULE, "bound-outbox");
+
+/// What a bridge keeps when a chain continues as a successor. Both sides go on using the ids under which they connected.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct Link {
+    /// The peer's id in [`PEERS`] and in transfers.
+    #[serde(with = "Hexadecimal")]
+    pub peer: [u8; 32],
+    /// The id under which the peer knows this chain.
+    #[serde(with = "Hexadecimal")]
+    pub own: [u8; 32],
+    /// The peer's current id.
+    #[serde(with = "Hexadecimal")]
+    pub trusted: [u8; 32],
+    /// The peer's asset that this chain's vouchers stand for.
+    pub bound: Option<AssetId>,
+    /// Whether the council has paused the bridge.
+    pub is_paused: bool,
+}
+
+impl Link {
+    /// Returns the link of a bridge that has no entry.
+    pub fn new(own: [u8; 32], peer: [u8; 32]) -> Self {
+        Self { peer, own, trusted: peer, bound: None, is_paused: false }
+    }
+}

@@ -23,7 +23,13 @@ pub(super) fn are_names(texts: &[String]) -> bool {
 pub(super) fn found(context: &mut Context<'_, '_>, issuer: &Issuer) -> Outcome {
     let sender = context.sender;
     if let Some(known) = context.get(&ISSUERS, &sender) {
-        return if known == *issuer { Ok(()) } else { Err(Error::AlreadyExists.into()) };
+        if known == *issuer {
+            return Ok(());
+        }
+        // From protocol 4 on, an issuer can replace its key. Pseudonyms do not depend on it.
+        if context.protocol() < 4 || known.attributes != issuer.attributes {
+            return Err(Error::AlreadyExists.into());
+        }
     }
     let fits = (1..=MAX_ATTRIBUTES).contains(&issuer.attributes.len()) && are_names(&issuer.attributes);
     require(context, fits, "an issuer has 1 to 8 distinct attributes, each of 1 to 64 bytes")?;

@@ -10,6 +10,8 @@ use crate::modules::prelude::*;
 
 const MAX_OPTIONS: usize = 16;
 const BUDGETS: &str = "budgets";
+/// The number of predecessors that the chain had at a purpose's first enrolment. It is absent if there were none.
+const GENERATIONS: Table<PurposeId, u64> = Table::new(CREDENTIALS_MODULE, "generations");
 
 /// Shows a credential for a purpose. It repeats the issuer and the attributes, so that the proof can be verified without
 /// the state.
@@ -96,6 +98,19 @@ pub(super) fn enrol(context: &mut Context<'_, '_>, shown: Enrol) -> Outcome {
         != (purpose.terms.issuer, key, week_of(context.time.0), &purpose.terms.requires)
     {
         return Err(Error::WrongCredential.into());
+    }
+    // Pseudonyms depend on the chain's id, so a holder would get a second one on a successor.
+    if context.protocol() >= 4
+        && let Some(all) = context.get(&wmall_ledger::PREDECESSORS, &())
+    {
+        let generation = all.len() as u64;
+        if purpose.enrolled > 0 && context.get(&GENERATIONS, &id) != Some(generation) {
+            return Err(context.reject(
+                Error::PurposeClosed.into(),
+                "holders enrolled on a predecessor of this chain; open a new purpose",
+            ));
+        }
+        context.put(&GENERATIONS, &id, &generation);
     }
     let at = (id.clone(), pseudonym.clone());
     let earlier = context.get(&PSEUDONYMS, &at);

@@ -64,4 +64,8 @@ impl Action for Act {
     fn named(self) -> Vec<AccountId> {
         if let Self::SetMember { account, .. } = self { vec![account] } else { Vec::new() }
     }
+
+    fn is_exit(&self) -> bool {
+        matches!(self, Self::Register { .. })
+    }
 }

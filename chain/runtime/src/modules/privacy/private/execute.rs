@@ -43,7 +43,18 @@ pub(super) fn set_member(
         context.get(&READERS, &account).ok_or(Error::NoReaderKey)?;
         require(context, collection.members.len() < MAX_MEMBERS, "a collection has at most 64 members")?;
         collection.members.push(account);
+        context.appoint(account);
     }
     context.put(&COLLECTIONS, name, &collection);
+    Ok(())
+}
+
+/// Work of checking a reader key.
+const KEY_WORK: u64 = 4096;
+
+pub(super) fn register(context: &mut Context<'_, '_>, account: &AccountId, key: &[u8; 32]) -> Outcome {
+    context.charge(KEY_WORK);
+    require(context, wmall_proofs::is_encryption_key(key), "nothing can be encrypted to this key")?;
+    context.put(&READERS, account, key);
     Ok(())
 }

@@ -9,15 +9,13 @@ mod state;
 
 pub use self::action::Act;
 pub(crate) use self::error::Error;
-use self::execute::{create, set_member};
+use self::execute::{create, register, set_member};
 use self::query::Query;
 pub use self::state::{
     COLLECTIONS, Collection, MAX_MEMBERS, PrivateRecord, READERS, RECORDS, commitment, record_position,
 };
+use crate::keys::KeyReplaced;
 use crate::modules::prelude::*;
-
-/// Work of checking a reader key.
-const KEY_WORK: u64 = 4096;
 
 pub(crate) struct Private;
 
@@ -38,15 +36,7 @@ impl Module for Private {
         let sender = context.sender;
         let time_ms = context.time.0;
         match act {
-            Act::Register { key } => {
-                context.charge(KEY_WORK);
-                require(
-                    context,
-                    wmall_proofs::is_encryption_key(&key),
-                    "nothing can be encrypted to this key",
-                )?;
-                context.put(&READERS, &sender, &key);
-            }
+            Act::Register { key } => register(context, &sender, &key)?,
             Act::Create { collection, bucket } => create(context, &collection, bucket)?,
             Act::SetMember { collection, account, is_member } => {
                 set_member(context, &collection, account, is_member)?
@@ -91,6 +81,15 @@ impl Module for Private {
                     &PrivateRecord { purged_ms: record.purged_ms.or(Some(time_ms)), ..record },
                 );
             }
+        }
+        Ok(())
+    }
+
+    fn serve(caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
+        let KeyReplaced { account, reader_key, .. } = KeyReplaced::received(caller, request)?;
+        match context.get(&READERS, &account).and(reader_key) {
+            Some(key) => register(context, &account, &key)?,
+            None => context.delete(&READERS, &account),
         }
         Ok(())
     }

@@ -139,6 +139,10 @@ impl Action for Act {
     fn electorate(&self) -> Option<Electorate> {
         matches!(self, Self::Enable { .. }).then_some(Electorate::Seats)
     }
+
+    fn is_exit(&self) -> bool {
+        matches!(self, Self::Move(action) if action.unshield > 0 && action.shield == 0)
+    }
 }
 
 /// Returns the payee that a reference stands for: the owner of the first note, unless that is the sender.

@@ -81,6 +81,7 @@ pub(super) fn apply(context: &mut Context<'_, '_>, action: &Move) -> Outcome {
             &note_position(&output.owner, id),
             &HiddenNote { id, asset, from: sender, output: output.clone() },
         );
+        context.appoint(output.owner);
         id = add(id, 1)?;
     }
     context.put(&NEXT_ID, &(), &id);

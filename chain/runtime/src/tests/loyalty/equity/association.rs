@@ -29,7 +29,7 @@ impl Chain {
     }
 
     /// Runs eight roll calls. Returns the validators after them, and asserts that each epoch changed at most F seats.
-    fn rotate(&mut self, running: &[u8]) -> Vec<u8> {
+    pub(super) fn rotate(&mut self, running: &[u8]) -> Vec<u8> {
         for _ in 0..8 {
             let before = self.seats();
             self.answer(running);
@@ -60,7 +60,7 @@ impl Chain {
     }
 }
 
-fn elect(members: &[u8]) -> Body {
+pub(super) fn elect(members: &[u8]) -> Body {
     Gov::Elect { candidates: members.iter().map(|who| account(*who)).collect() }.body()
 }
 

@@ -16,14 +16,14 @@ const REFERRAL_BPS: u16 = 500;
 /// Units of points per whole POINT.
 const EARN: u64 = 30;
 
-fn open_shop() -> Body {
+pub(super) fn open_shop() -> Body {
     let address_bucket = "addresses".into();
     Mall::Open(mall::Terms { address_key: [9; 32], address_bucket, referral_bps: REFERRAL_BPS, earn: EARN })
         .body()
 }
 
 /// Returns a product whose only variant has its code as the SKU.
-fn product(code: &str, price: u64, stock: u32) -> Listing {
+pub(super) fn product(code: &str, price: u64, stock: u32) -> Listing {
     let details = Details {
         code: code.into(),
         name: code.into(),
@@ -43,7 +43,7 @@ fn product(code: &str, price: u64, stock: u32) -> Listing {
     Listing { details, variants: vec![variant] }
 }
 
-fn list(merchant: u8, products: Vec<Listing>) -> Body {
+pub(super) fn list(merchant: u8, products: Vec<Listing>) -> Body {
     Mall::List { merchant: account(merchant), products }.body()
 }
 
@@ -51,7 +51,7 @@ fn units(lines: &[(&str, u32)]) -> Vec<Units> {
     lines.iter().map(|(sku, quantity)| Units { sku: sku.to_string(), quantity: *quantity }).collect()
 }
 
-fn purchase(lines: &[(&str, u32)]) -> Purchase {
+pub(super) fn purchase(lines: &[(&str, u32)]) -> Purchase {
     Purchase {
         merchant: account(TEA),
         lines: units(lines),
@@ -64,27 +64,27 @@ fn purchase(lines: &[(&str, u32)]) -> Purchase {
     }
 }
 
-fn order(purchase: Purchase) -> Body {
+pub(super) fn order(purchase: Purchase) -> Body {
     Mall::Place(purchase.into()).body()
 }
 
-fn step(order: u64, step: Step) -> Body {
+pub(super) fn step(order: u64, step: Step) -> Body {
     Mall::Update { order, step }.body()
 }
 
-fn hire(who: u8, right: Right, daily_limit: u64) -> Body {
+pub(super) fn hire(who: u8, right: Right, daily_limit: u64) -> Body {
     crate::members::Act::Delegate { account: account(who), right, daily_limit }.body()
 }
 
-fn ship() -> Step {
+pub(super) fn ship() -> Step {
     Step::Ship { tracking: "parcel 1".into() }
 }
 
-fn send_back(lines: &[(&str, u32)]) -> Step {
+pub(super) fn send_back(lines: &[(&str, u32)]) -> Step {
     Step::Return { lines: units(lines), reason: String::new() }
 }
 
-fn object() -> Step {
+pub(super) fn object() -> Step {
     Step::Dispute { reason: "broken".into() }
 }
 
@@ -102,7 +102,7 @@ fn bid(merchant: u8, target: &Target, product: &str, units: u64) -> Body {
 
 impl Chain {
     /// Returns a chain on which both merchants have opened a shop, and `TEA` sells ten mugs and ten pots.
-    fn with_shops() -> Self {
+    pub(super) fn with_shops() -> Self {
         let mut chain = Self::listed(&[TEA, NOODLE]);
         for merchant in [TEA, NOODLE] {
             chain.ok(GATEWAY, attest(merchant, STAKE, &format!("stake {merchant}")));
@@ -117,11 +117,11 @@ impl Chain {
         self.ask("mall", json!(query))
     }
 
-    fn order(&self, id: u64) -> WholeOrder {
+    pub(super) fn order(&self, id: u64) -> WholeOrder {
         self.mall(Query::Order { id, party: None })
     }
 
-    fn stock(&self, sku: &str) -> Stock {
+    pub(super) fn stock(&self, sku: &str) -> Stock {
         let all: Vec<mall::Offer> = self.mall(Query::Catalogue { merchant: account(TEA), from: 0, at_ms: 0 });
         all.into_iter()
             .flat_map(|offer| offer.variants)
@@ -136,12 +136,12 @@ impl Chain {
     }
 
     /// Has `TEA` accept and ship an order.
-    fn fulfil(&mut self, id: u64) {
+    pub(super) fn fulfil(&mut self, id: u64) {
         [Step::Accept, ship()].into_iter().for_each(|next| self.ok(TEA, step(id, next)));
     }
 
     /// Places an order at `TEA`, and takes it to its closing. Returns its number.
-    fn buy_and_close(&mut self, buyer: u8, lines: &[(&str, u32)]) -> u64 {
+    pub(super) fn buy_and_close(&mut self, buyer: u8, lines: &[(&str, u32)]) -> u64 {
         self.ok(buyer, order(purchase(lines)));
         let id =
             self.mall::<Vec<mall::Order>>(Query::Purchases { buyer: account(buyer), before: None })[0].id;

@@ -26,7 +26,7 @@ proptest! {
             quotes.iter().filter(|one| one.is_bid == is_bid && accepts(one, price)).map(|one| one.units).sum::<u64>()
         };
         let most = (1..8).map(|price| offered(true, price).min(offered(false, price))).max().unwrap();
-        let (price, fills) = clear(&quotes).unwrap_or_default();
+        let (price, fills) = clear(&quotes, 3).unwrap_or_default();
         for is_bid in [true, false] {
             let side = quotes.iter().zip(&fills).filter(|(quote, _)| quote.is_bid == is_bid);
             prop_assert_eq!(side.clone().map(|(_, fill)| fill).sum::<u64>(), most);
@@ -116,6 +116,9 @@ fn a_full_book_keeps_its_best_orders_and_clears_within_the_limit_of_work() {
     assert_eq!([11_000, 11_001].map(|ticks| chain.code(crowd[32], order(Side::Buy, ticks))), [1502, 0]);
     assert_eq!(chain.code(crowd[32], Market::Cancel { order: chain.orders(crowd[32])[0].id }.body()), 1507);
     assert_eq!(chain.orders(crowd[0]).len(), 15);
+    let mut upgraded = chain.copy().upgraded();
+    upgraded.pass(MINUTE);
+    assert_eq!(upgraded.book(WMALL).auctions[0].units, 512 * ONE_WMALL);
     chain.pass(MINUTE);
     let book = chain.book(WMALL);
     assert_eq!((book.auctions[0].units, book.bids, book.asks), (512 * ONE_WMALL, vec![], vec![]));

@@ -290,6 +290,13 @@ async fn draft(chain: &ChainClient, body: Body, lane: u8) -> Outcome<Transaction
                 invalid_draft(Labels::render(chain, |style| why.render(style)).await).hint(why.result().hint)
             );
         }
+        // Any member may draft a measure, but only the council's tokens may simulate one.
+        Err(PlanError::Send(wmall_client::SendError {
+            error: why @ wmall_client::ChainError::Refused(_),
+            ..
+        })) => {
+            eprintln!("warning: the draft was not checked: {why}")
+        }
         checked => drop(checked?),
     }
     Ok(decision)

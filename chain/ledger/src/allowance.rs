@@ -1,0 +1,121 @@
+//! Allowances, with which accounts without a permit use a restricted chain from protocol 4 on.
+//!
+//! A transaction uses one unit for each state key that it adds, and one for each [`WORK_UNIT`] of work. An account that
+//! is in the state has the full [`ALLOWANCE`] until it has an entry here. Only a transaction with a fee or a permit creates
+//! units: it refills those whom it pays or appoints. Any other transaction shares its payer's units with them.
+
+use std::collections::BTreeSet;
+
+use bincode::{Decode, Encode};
+use wmall_rbft::Time;
+
+use crate::block::Event;
+use crate::events::LedgerEvent;
+use crate::fault::Fault;
+use crate::ids::AccountId;
+use crate::protocol::ModuleParameter;
+use crate::state::Overlay;
+use crate::table::Table;
+
+/// The work that costs one unit of an allowance, or the fee of a plain transfer. Less than this is included.
+pub const WORK_UNIT: u64 = 32 << 10;
+/// Number of [`Exemption::Daily`] transactions of an account per UTC day.
+pub const DAILY_EXEMPTIONS: u8 = 16;
+/// The most that a transaction without a permit passes on to one account.
+const MAX_SHARE: u64 = 32;
+const DAY_MS: u64 = 86_400_000;
+
+/// The parameter that sets a full allowance.
+pub const ALLOWANCE: ModuleParameter = ModuleParameter {
+    name: "ledger.allowance",
+    about: "State keys that an account without a permit may add after each award or appointment",
+    default: 256,
+    range: (0, 1 << 20),
+    since: 4,
+};
+
+const ALLOWANCES: Table<[u8; 16], Allowance> = Table::new(0, "allowances");
+
+/// Whether an action can do without an allowance.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Exemption {
+    /// It cannot.
+    Never,
+    /// The action claims, cashes out or protects what the sender owns. See [`DAILY_EXEMPTIONS`].
+    Daily,
+    /// The module bounds how often the action can succeed.
+    Always,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Allowance {
+    pub(crate) left: u64,
+    /// The day of the last exempt transaction, and their count on that day.
+    day: u64,
+    exempted: u8,
+}
+
+impl Allowance {
+    /// Returns `None` for an account that has never been given anything.
+    pub(crate) fn of(state: &Overlay<'_>, account: &AccountId) -> Option<Self> {
+        let full = || Self { left: ALLOWANCE.of(state), ..Self::default() };
+        state.get(&ALLOWANCES, &account.prefix()).or_else(|| state.had_account(account).then(full))
+    }
+
+    /// Returns the allowance after a transaction that costs `units`.
+    pub(crate) fn after(self, units: u64, exemption: Exemption, now: Time) -> Result<Self, Fault> {
+        let day = now.0 / DAY_MS;
+        let exempted = if self.day == day { self.exempted } else { 0 };
+        match exemption {
+            _ if units == 0 => Ok(self),
+            Exemption::Always => Ok(self),
+            Exemption::Daily if exempted < DAILY_EXEMPTIONS => {
+                Ok(Self { day, exempted: exempted.saturating_add(1), ..self })
+            }
+            _ => Ok(Self { left: self.left.checked_sub(units).ok_or(Fault::NoAllowance)?, ..self }),
+        }
+    }
+
+    pub(crate) fn emptied(self) -> Self {
+        Self { left: 0, ..self }
+    }
+
+    pub(crate) fn save(self, state: &mut Overlay<'_>, account: &AccountId) {
+        state.put(&ALLOWANCES, &account.prefix(), &self);
+    }
+
+    /// Passes units on to the accounts that the current transaction adds to the state or appoints. A new account gets an
+    /// entry even if nothing is left, because it would otherwise have a full allowance.
+    pub(crate) fn share(&mut self, state: &mut Overlay<'_>, appointed: &[AccountId]) {
+        let newcomers = state.new_accounts();
+        for account in newcomers.iter().chain(appointed) {
+            let units = MAX_SHARE.min(self.left / 2);
+            if Self::of(state, account).is_none() && (units > 0 || newcomers.contains(account)) {
+                self.left = self.left.saturating_sub(units);
+                Self { left: units, ..Self::default() }.save(state, account);
+            }
+        }
+    }
+}
+
+/// Raises an account's allowance to `units`, and returns the increase.
+pub(crate) fn raise(state: &mut Overlay<'_>, account: &AccountId, units: u64) -> u64 {
+    let before = Allowance::of(state, account).unwrap_or_default();
+    if before.left < units {
+        Allowance { left: units, ..before }.save(state, account);
+    }
+    units.saturating_sub(before.left)
+}
+
+/// Refills the allowances of the accounts that a transaction has paid or appointed.
+pub(crate) fn refill(state: &mut Overlay<'_>, events: &[Event], appointed: &[AccountId]) {
+    let payee = |event| match event {
+        LedgerEvent::Transfer { to, .. } | LedgerEvent::Issue { to, .. } => Some(to),
+        _ => None,
+    };
+    let mut all = BTreeSet::from_iter(events.iter().filter_map(LedgerEvent::of).filter_map(payee));
+    all.retain(|payee| state.get(&ALLOWANCES, &payee.prefix()).is_some());
+    for account in all.iter().chain(appointed) {
+        raise(state, account, ALLOWANCE.of(state));
+    }
+}

@@ -1,0 +1,142 @@
+//! What a transaction costs its payer: a fee, or on a restricted chain a permit or units of an allowance.
+
+use wmall_rbft::Time;
+
+use crate::allowance::{self, Allowance, WORK_UNIT};
+use crate::block::Event;
+use crate::context::{Ran, TRANSACTION_WORK};
+use crate::fault::Fault;
+use crate::fees::FeeRule;
+use crate::genesis::council;
+use crate::ids::AccountId;
+use crate::money;
+use crate::protocol::{PERMITS, Rules};
+use crate::runtime::Runtime;
+use crate::state::Overlay;
+use crate::transaction::Unsigned;
+
+/// Result code: the fee, including the state keys that the body adds, exceeds `max_fee` or the balance that
+/// the body leaves the payer.
+pub const FEE_TOO_LOW: u16 = 1;
+
+/// Whether the chain is restricted, and a transaction with this payer and fee may not grow it.
+pub(crate) fn lacks_permit(state: &Overlay<'_>, rules: &Rules, payer: &AccountId, fee: u64) -> bool {
+    rules.is_restricted && fee == 0 && *payer != council() && state.get(&PERMITS, payer).is_none()
+}
+
+#[derive(Clone, Copy)]
+pub(crate) struct Price {
+    pub(crate) rule: FeeRule,
+    /// The fee for using the nonce alone.
+    pub(crate) least: u64,
+}
+
+pub(crate) struct Bill<'a> {
+    runtime: &'a dyn Runtime,
+    unsigned: &'a Unsigned,
+    rules: Rules,
+    now: Time,
+    payer: AccountId,
+    price: Price,
+    /// The fee for each [`WORK_UNIT`], and how many of them the payer can afford.
+    work_fee: u64,
+    affordable: u64,
+    lacks_permit: bool,
+    allowance: Option<Allowance>,
+}
+
+impl<'a> Bill<'a> {
+    /// `price` is `None` for a free system transaction.
+    pub(crate) fn new(
+        runtime: &'a dyn Runtime,
+        state: &Overlay<'_>,
+        rules: Rules,
+        unsigned: &'a Unsigned,
+        now: Time,
+        price: Option<Price>,
+    ) -> Self {
+        let payer = unsigned.fee_payer.unwrap_or(unsigned.sender);
+        let lacks_permit = price.is_some_and(|price| lacks_permit(state, &rules, &payer, price.least));
+        let allowance =
+            if lacks_permit && rules.has_allowances() { Allowance::of(state, &payer) } else { None };
+        let work_fee = if rules.protocol >= 4 && price.is_some() { rules.fees.fee(256, 0) } else { 0 };
+        let price = price.unwrap_or(Price { rule: FeeRule::FREE, least: 0 });
+        let funds = if work_fee > 0 { money::holding(state, &payer, rules.fees.asset).balance } else { 0 };
+        let affordable =
+            funds.min(unsigned.max_fee).saturating_sub(price.least).checked_div(work_fee).unwrap_or(u64::MAX);
+        Self { runtime, unsigned, rules, now, payer, price, work_fee, affordable, lacks_permit, allowance }
+    }
+
+    /// Whether a block skips the transaction. `is_new` is true for its sender's first one.
+    pub(crate) fn is_barred(&self, is_new: bool) -> bool {
+        let may_begin = self.allowance.is_some_and(|own| own.left > 0 || self.payer == self.unsigned.sender);
+        self.lacks_permit && (is_new && !may_begin || self.runtime.needs_permit(&self.unsigned.body))
+    }
+
+    fn after(&self, allowance: Allowance, units: u64) -> Result<Allowance, Fault> {
+        if units == 0 {
+            return Ok(allowance);
+        }
+        // Otherwise an exempt action could add any number of senders.
+        let is_own = self.payer == self.unsigned.sender;
+        let exemption =
+            if is_own { self.runtime.exemption(&self.unsigned.body) } else { allowance::Exemption::Never };
+        allowance.after(units, exemption, self.now)
+    }
+
+    /// Returns the most work that the payer can pay for.
+    pub(crate) fn max_work(&self) -> u64 {
+        let limited = self.allowance.filter(|own| self.after(*own, TRANSACTION_WORK / WORK_UNIT).is_err());
+        let units = limited.map_or(self.affordable, |own| own.left);
+        units.saturating_mul(WORK_UNIT).saturating_add(WORK_UNIT - 1).min(TRANSACTION_WORK)
+    }
+
+    fn use_allowance(&self, state: &mut Overlay<'_>, mut after: Allowance, appointed: &[AccountId]) {
+        after.share(state, appointed);
+        if Some(after) != self.allowance {
+            after.save(state, &self.payer);
+        }
+    }
+
+    /// Updates the allowances after a module has run. Returns the fee and the events, or the result code.
+    pub(crate) fn settle(
+        &self,
+        state: &mut Overlay<'_>,
+        ran: Ran,
+        bytes: usize,
+    ) -> Result<(u64, Vec<Event>), u16> {
+        let events = ran.result.map_err(|code| match self.allowance {
+            _ if code != Fault::OutOfWork as u16 || ran.work == TRANSACTION_WORK => code,
+            Some(_) => Fault::NoAllowance as u16,
+            None => FEE_TOO_LOW,
+        })?;
+        let leaves = state.new_leaves();
+        let work = ran.work / WORK_UNIT;
+        let fee = self.price.rule.fee(bytes, leaves).saturating_add(self.work_fee.saturating_mul(work));
+        match self.allowance {
+            _ if fee > self.unsigned.max_fee => return Err(FEE_TOO_LOW),
+            _ if fee > 0 || !self.lacks_permit => {
+                if self.rules.has_allowances() {
+                    allowance::refill(state, &events, &ran.appointed);
+                }
+            }
+            Some(before) => {
+                let after = self.after(before, leaves.saturating_add(work)).map_err(|fault| fault as u16)?;
+                self.use_allowance(state, after, &ran.appointed);
+            }
+            None if leaves == 0 => {}
+            None if self.rules.protocol < 4 && self.runtime.is_follow_up(&self.unsigned.body) => {}
+            None => return Err(Fault::NotPermitted as u16),
+        }
+        Ok((fee, events))
+    }
+
+    /// Charges the work of a failed transaction, and returns its fee.
+    pub(crate) fn settle_failure(&self, state: &mut Overlay<'_>, work: u64) -> u64 {
+        if let Some(before) = self.allowance {
+            let units = state.new_leaves().saturating_add(work / WORK_UNIT);
+            self.use_allowance(state, self.after(before, units).unwrap_or(before.emptied()), &[]);
+        }
+        self.price.least.saturating_add(self.work_fee.saturating_mul(work / WORK_UNIT))
+    }
+}

@@ -1,0 +1,81 @@
+//! The calls with which a module schedules and cancels actions.
+
+use bincode::Encode;
+use wmall_rbft::Time;
+
+use super::{Context, STEP_WORK};
+use crate::due::{self, Due, Priority};
+use crate::table::Position;
+use crate::transaction::Body;
+
+impl Context<'_, '_> {
+    /// Schedules an action for the first block whose time is `at` or later. It runs through
+    /// [`crate::Runtime::run_due`].
+    pub fn schedule(&mut self, at: Time, payload: Vec<u8>) {
+        if self.protocol >= 2 {
+            self.schedule_cancellable(at, payload);
+        } else {
+            due::push(
+                self.state,
+                at,
+                (&self.chain, self.sender, self.id),
+                Body { module: self.module, payload },
+            );
+        }
+    }
+
+    /// Like [`Self::schedule`], and returns the position to pass to [`Self::cancel`]. Needs protocol 2.
+    pub fn schedule_cancellable(&mut self, at: Time, payload: Vec<u8>) -> Position {
+        self.schedule_at(Priority::User, None, at, payload)
+    }
+
+    /// Like [`Self::schedule`], with [`Priority::System`] from protocol 4 on. Needs protocol 2.
+    pub fn schedule_system(&mut self, at: Time, payload: Vec<u8>) {
+        self.schedule_at(Priority::System, None, at, payload);
+    }
+
+    /// Like [`Self::schedule`]. From protocol 4 on, [`Self::cancel_named`] finds the action by its time and name, so the
+    /// module need not store a position. It runs after the unnamed actions of its time. Needs protocol 2.
+    pub fn schedule_named(&mut self, priority: Priority, at: Time, name: &impl Encode, payload: Vec<u8>) {
+        self.schedule_at(priority, Some(due::named(self.module, at, name)), at, payload);
+    }
+
+    /// Cancels one of the module's scheduled actions. Returns false if it has run or was cancelled already.
+    pub fn cancel(&mut self, action: Position) -> bool {
+        self.charge(STEP_WORK) && due::cancel(self.state, Priority::User, self.module, action).is_some()
+    }
+
+    /// Cancels a named action, and returns its payload. One that was scheduled before protocol 4 is not found.
+    pub fn cancel_named(&mut self, priority: Priority, at: Time, name: &impl Encode) -> Option<Vec<u8>> {
+        (self.protocol >= 4 && self.charge(STEP_WORK)).then_some(())?;
+        due::cancel(self.state, priority, self.module, due::named(self.module, at, name))
+    }
+
+    fn schedule_at(
+        &mut self,
+        priority: Priority,
+        place: Option<Position>,
+        at: Time,
+        payload: Vec<u8>,
+    ) -> Position {
+        if !self.charge(STEP_WORK.saturating_add(payload.len() as u64)) {
+            return Position(0);
+        }
+        let body = Body { module: self.module, payload };
+        if self.protocol >= 4 {
+            self.enqueue(priority, place, at, body)
+        } else {
+            self.enqueue(Priority::User, None, at, body)
+        }
+    }
+
+    pub(super) fn enqueue(
+        &mut self,
+        priority: Priority,
+        place: Option<Position>,
+        at: Time,
+        body: Body,
+    ) -> Position {
+        due::insert(self.state, priority, place, Due::new(at, self.chain, self.sender, self.id, body))
+    }
+}

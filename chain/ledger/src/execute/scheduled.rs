@@ -1,0 +1,105 @@
+//! Runs a block's scheduled actions.
+
+use wmall_rbft::{ChainId, Digest};
+
+use super::Execution;
+use crate::allowance::{self, Allowance};
+use crate::bill::lacks_permit;
+use crate::block::Receipt;
+use crate::codec::decode;
+use crate::context::{Authority, BLOCK_WORK, GOV_MODULE, TRANSACTION_WORK};
+use crate::due::{self, Cursor, DUE_AT_ONCE, Due, FailedAction, Priority};
+use crate::events::LedgerEvent;
+use crate::fault::Fault;
+use crate::genesis::council;
+use crate::ids::TransactionId;
+use crate::protocol::UPGRADED_FROM;
+use crate::state::Overlay;
+
+/// From protocol 4 on, a block with transactions gives users' actions this much work, and more for each transaction. A
+/// backlog thus takes a bounded share of a busy chain.
+const MIN_WORK: u64 = 32 << 10;
+const WORK_PER_TRANSACTION: u64 = 1024;
+
+impl Execution<'_> {
+    /// Runs the actions that are due, up to [`DUE_AT_ONCE`] and half of the block's work. Returns their receipts.
+    pub(super) fn run_due(&mut self, state: &mut Overlay<'_>) -> Vec<Receipt> {
+        let mut receipts = Vec::new();
+        let mut max_work = BLOCK_WORK / 2;
+        if self.rules.protocol >= 4 {
+            self.schedule_migrations(state);
+            self.drain(state, Priority::System, max_work / 2, &mut receipts);
+            if let count @ 1.. = self.block.transactions.len() as u64 {
+                let share = WORK_PER_TRANSACTION.saturating_mul(count).saturating_add(MIN_WORK);
+                max_work = max_work.min(self.work.saturating_add(share));
+            }
+        }
+        self.drain(state, Priority::User, max_work, &mut receipts);
+        if self.rules.protocol >= 2 { receipts } else { Vec::new() }
+    }
+
+    fn schedule_migrations(&self, state: &mut Overlay<'_>) {
+        let Some(from) = state.get(&UPGRADED_FROM, &()) else { return };
+        state.remove(UPGRADED_FROM.key(&()));
+        for body in self.runtime.migrations(from) {
+            let due =
+                Due::new(self.block.time, ChainId(Digest([0; 32])), council(), TransactionId([0; 32]), body);
+            due::insert(state, Priority::System, None, due);
+        }
+        state.keep();
+    }
+
+    fn drain(
+        &mut self,
+        state: &mut Overlay<'_>,
+        priority: Priority,
+        max_work: u64,
+        receipts: &mut Vec<Receipt>,
+    ) {
+        let max = if priority == Priority::System { DUE_AT_ONCE / 2 } else { DUE_AT_ONCE };
+        let mut cursor = Cursor::new(priority);
+        while receipts.len() < max
+            && self.work < max_work
+            && let Some(due) = cursor.pop(state, self.block.time)
+        {
+            state.keep();
+            receipts.extend(self.run_one(state, due, receipts.len() as u32));
+            cursor.rewind(state);
+            state.keep();
+        }
+    }
+
+    fn run_one(&mut self, state: &mut Overlay<'_>, due: Due, index: u32) -> Option<Receipt> {
+        let runtime = self.runtime;
+        let module = due.body.module;
+        let height = self.block.sequence.0;
+        let origin = (due.chain(), due.sender, due.by);
+        let ran =
+            self.call(
+                state,
+                (module, Authority::Schedule),
+                origin,
+                TRANSACTION_WORK,
+                |context| match decode(&due.body.payload) {
+                    Ok(hold) if module == 0 => context.expire(hold).map_err(|_| Fault::UnknownHold as u16),
+                    _ => runtime.run_due(&due.body, context),
+                },
+            );
+        let mut events =
+            vec![LedgerEvent::Scheduled { by: due.by, module, at_ms: due.at.0, height, index }.event()];
+        let code = ran.result.map(|emitted| events.extend(emitted)).err().unwrap_or(0);
+        if code != 0 {
+            state.discard();
+            if self.rules.protocol >= 4 {
+                FailedAction { body: due.body, code, height, time: self.block.time }.record(state);
+            }
+        } else if self.rules.has_allowances() {
+            if module != GOV_MODULE && lacks_permit(state, &self.rules, &due.sender, 0) {
+                Allowance::default().share(state, &[]);
+            } else {
+                allowance::refill(state, &events, &ran.appointed);
+            }
+        }
+        Receipt::id_of_scheduled(&events).map(|id| Receipt { id, code, fee: 0, events })
+    }
+}

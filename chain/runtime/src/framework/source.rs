@@ -1,0 +1,49 @@
+//! Reads for the rules that both actions and queries apply.
+
+use bincode::{Decode, Encode};
+use wmall_ledger::{AssetId, Context, ModuleParameter, Reader, StateError, Table, TableKey};
+
+use super::error::{Code, Failure};
+
+pub(crate) type Read<T> = Result<T, StateError>;
+
+pub(crate) trait Source {
+    fn entry<K: TableKey, V: Encode + Decode<()>>(&self, table: &Table<K, V>, key: &K) -> Read<Option<V>>;
+    fn value(&self, parameter: &ModuleParameter) -> Read<u64>;
+    fn supply(&self, asset: AssetId) -> Read<u64>;
+}
+
+impl Source for Reader<'_> {
+    fn entry<K: TableKey, V: Encode + Decode<()>>(&self, table: &Table<K, V>, key: &K) -> Read<Option<V>> {
+        self.get(table, key)
+    }
+
+    fn value(&self, parameter: &ModuleParameter) -> Read<u64> {
+        Ok(self.module_parameter(parameter)?.0)
+    }
+
+    fn supply(&self, asset: AssetId) -> Read<u64> {
+        Ok(self.asset(asset)?.map_or(0, |asset| asset.supply))
+    }
+}
+
+impl Source for Context<'_, '_> {
+    fn entry<K: TableKey, V: Encode + Decode<()>>(&self, table: &Table<K, V>, key: &K) -> Read<Option<V>> {
+        Ok(self.get(table, key))
+    }
+
+    fn value(&self, parameter: &ModuleParameter) -> Read<u64> {
+        Ok(self.parameter(parameter))
+    }
+
+    fn supply(&self, asset: AssetId) -> Read<u64> {
+        Ok(self.asset(asset).map_or(0, |asset| asset.supply))
+    }
+}
+
+/// A context's reads never return an error: the ledger fails the whole block instead.
+impl From<StateError> for Failure {
+    fn from(_: StateError) -> Self {
+        Code::Malformed.into()
+    }
+}

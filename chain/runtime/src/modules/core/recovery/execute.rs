@@ -1,0 +1,120 @@
+//! Replaces keys at the request of owners, guardians and the council.
+
+use std::collections::BTreeSet;
+
+use wmall_ledger::council;
+
+use super::error::Error;
+use super::parameters::DELAY;
+use super::state::{Guardians, KeyRequest, MAX_GUARDIANS, PROTECTIONS, Protection};
+use crate::keys::KeyReplaced;
+use crate::members;
+use crate::modules::prelude::*;
+
+fn load(context: &Context<'_, '_>, account: &AccountId) -> Protection {
+    context.get(&PROTECTIONS, account).unwrap_or_default()
+}
+
+/// Stores a protection, and keeps one timer for each request that has a time.
+fn save(context: &mut Context<'_, '_>, account: &AccountId, protection: &Protection) {
+    for at_ms in load(context, account).requests.iter().filter_map(|request| request.due_ms) {
+        context.cancel_named(Priority::User, Time(at_ms), account);
+    }
+    for at_ms in protection.requests.iter().filter_map(|request| request.due_ms) {
+        context.schedule_named(Priority::User, Time(at_ms), account, encode(account));
+    }
+    if protection.guardians.accounts.is_empty() && protection.requests.is_empty() {
+        context.delete(&PROTECTIONS, account);
+    } else {
+        context.put(&PROTECTIONS, account, protection);
+    }
+}
+
+/// Cancels all requests, and returns how many there were.
+pub(super) fn clear(context: &mut Context<'_, '_>, account: &AccountId) -> usize {
+    let mut protection = load(context, account);
+    let count = std::mem::take(&mut protection.requests).len();
+    save(context, account, &protection);
+    count
+}
+
+pub(super) fn replace(context: &mut Context<'_, '_>, key: PublicKey, notice: &KeyReplaced) -> Outcome {
+    context.replace_key(&notice.account, key).map_err(|_| Code::BadKeys)?;
+    clear(context, &notice.account);
+    notice.announce(context)
+}
+
+pub(super) fn set_guardians(context: &mut Context<'_, '_>, guardians: Guardians) -> Outcome {
+    let owner = context.sender;
+    let Guardians { accounts, threshold, delay_s } = &guardians;
+    let are_others = BTreeSet::from_iter(accounts).len() == accounts.len()
+        && !accounts.contains(&owner)
+        && !accounts.contains(&council());
+    require(
+        context,
+        are_others && accounts.len() <= MAX_GUARDIANS,
+        "guardians are up to 8 different accounts, other than the owner and the council",
+    )?;
+    let is_valid = (1..=accounts.len()).contains(&usize::from(*threshold))
+        && (1..=366 * DAY_S).contains(&u64::from(*delay_s));
+    require(
+        context,
+        is_valid || accounts.is_empty(),
+        "the threshold is between 1 and the number of guardians, and the delay 1 s to a year",
+    )?;
+    for guardian in accounts {
+        context.check_account(guardian)?;
+        context.appoint(*guardian);
+    }
+    save(context, &owner, &Protection { guardians, requests: Vec::new() });
+    Ok(())
+}
+
+pub(super) fn request(context: &mut Context<'_, '_>, account: &AccountId, key: PublicKey) -> Outcome {
+    let by = context.sender;
+    let mut protection = load(context, account);
+    let Protection { guardians, requests } = &mut protection;
+    if by == council() {
+        members::member(context, account)?;
+        // An admission needs no consent, so only an account that has signed before is known not to be a module's.
+        require(
+            context,
+            context.account(account).is_some() && *account != by,
+            "the member has never used its key; admit another account instead",
+        )?;
+    } else if !guardians.accounts.contains(&by) || context.is_suspended(account) {
+        return Err(Error::NotGuardian.into());
+    }
+    if requests.iter().any(|known| known.by == by && known.key == key) {
+        return Ok(());
+    }
+    requests.retain(|known| known.by != by);
+    requests.push(KeyRequest { by, key, due_ms: (by == council()).then(|| after(context, &DELAY)) });
+    // A guardian that changes its mind can take a key below the threshold again.
+    let keys = Vec::from_iter(requests.iter().filter(|known| known.by != council()).map(|known| known.key));
+    let due_ms = context.time.plus(u64::from(guardians.delay_s).saturating_mul(1000)).0;
+    for known in requests.iter_mut().filter(|known| known.by != council()) {
+        let is_agreed = keys.iter().filter(|key| **key == known.key).count() >= guardians.threshold.into();
+        known.due_ms = is_agreed.then(|| known.due_ms.unwrap_or(due_ms));
+    }
+    save(context, account, &protection);
+    Ok(())
+}
+
+/// Carries out the request that is due.
+pub(super) fn finish(context: &mut Context<'_, '_>, account: AccountId) -> Outcome {
+    let mut protection = load(context, &account);
+    // Whoever stole a suspended member's key may have chosen its guardians.
+    if context.is_suspended(&account) {
+        protection.guardians = Guardians::default();
+        protection.requests.retain(|request| request.by == council());
+        save(context, &account, &protection);
+    }
+    let due = protection
+        .requests
+        .iter()
+        .find(|request| request.due_ms.is_some_and(|at_ms| at_ms <= context.time.0));
+    due.map_or(Ok(()), |request| {
+        replace(context, request.key, &KeyReplaced { account, reader_key: None, address_key: None })
+    })
+}

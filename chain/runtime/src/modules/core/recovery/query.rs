@@ -1,0 +1,63 @@
+//! Queries of the recovery module.
+
+use wmall_ledger::Account;
+use wmall_ledger::json::HexadecimalList;
+
+use super::state::{PROTECTIONS, Protection};
+use crate::modules::prelude::*;
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(rename = "RecoveryQuery")]
+pub(crate) enum Query {
+    /// An account's guardians, and the requests to replace its key.
+    Protection(AccountId),
+    /// The keys that sign for an account, and how many of them must. It is null for an unused account.
+    Signers(AccountId),
+}
+
+/// The keys that sign for an account.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct Signers {
+    /// The keys, in ascending order.
+    #[serde(with = "HexadecimalList")]
+    pub keys: Vec<PublicKey>,
+    /// How many of them must sign.
+    pub threshold: u8,
+}
+
+impl From<Account> for Signers {
+    fn from(account: Account) -> Self {
+        let (keys, threshold) = account.keys();
+        Self { keys: keys.to_vec(), threshold }
+    }
+}
+
+#[derive(Serialize, JsonSchema)]
+#[serde(untagged)]
+#[schemars(rename = "RecoveryResponse")]
+pub(crate) enum Response {
+    Protection(Protection),
+    Signers(Option<Signers>),
+}
+
+impl ModuleQuery for Query {
+    type Response = Response;
+
+    fn audience(&self) -> Audience {
+        match *self {
+            Self::Protection(account) => Audience::Account(account),
+            Self::Signers(_) => Audience::Everyone,
+        }
+    }
+
+    fn run(self, state: Reader<'_>) -> Read<Response> {
+        Ok(match self {
+            Self::Protection(account) => {
+                Response::Protection(state.get(&PROTECTIONS, &account)?.unwrap_or_default())
+            }
+            Self::Signers(account) => Response::Signers(state.account(&account)?.map(Into::into)),
+        })
+    }
+}

@@ -1,0 +1,57 @@
+//! The prices at which a merchant's points trade.
+
+use super::parameters::{FEE, SPREAD};
+use super::rate::{FeeMode, Price, RATES, Rate};
+use crate::modules::prelude::*;
+use crate::points::{PROGRAMS, Program};
+
+/// A merchant's points with the price in force.
+pub(crate) struct Market {
+    pub(crate) program: Program,
+    price: u64,
+    /// The higher of that and a pending price. Otherwise anyone could buy before a rise, and sell after it.
+    purchase_price: u64,
+    /// The merchant's fee and the consumer's spread. At least one of them is 0.
+    pub(super) fee_bps: u64,
+    spread_bps: u64,
+}
+
+impl Market {
+    pub(super) fn new(program: Program, rate: &Rate, now_ms: u64, fee_bps: u64, spread_bps: u64) -> Self {
+        let (fee_bps, spread_bps) =
+            if rate.mode == FeeMode::Settled { (fee_bps, 0) } else { (0, spread_bps) };
+        let price = rate.at(now_ms).price;
+        Self { program, price, purchase_price: rate.at(u64::MAX).price.max(price), fee_bps, spread_bps }
+    }
+
+    /// Returns the market at a time, even if its rate is stale.
+    pub(crate) fn read(state: &impl Source, merchant: &AccountId, now_ms: u64) -> Read<Option<Self>> {
+        let fee_bps = state.value(&FEE)?;
+        let spread_bps = state.value(&SPREAD)?;
+        let found = state.entry(&PROGRAMS, merchant)?.zip(state.entry(&RATES, merchant)?);
+        Ok(found.map(|(program, rate)| Self::new(program, &rate, now_ms, fee_bps, spread_bps)))
+    }
+
+    /// Returns `bps` ten-thousandths of the price.
+    pub(crate) fn price(&self, bps: u64) -> Price {
+        Price::new(self.price, self.program.decimals, bps)
+    }
+
+    /// Like [`Self::price`], for whoever pays POINT for points.
+    pub(crate) fn purchase_price(&self, bps: u64) -> Price {
+        Price::new(self.purchase_price, self.program.decimals, bps)
+    }
+
+    pub(crate) fn bid(&self) -> Price {
+        self.price(BPS.saturating_sub(self.spread_bps))
+    }
+
+    pub(super) fn ask(&self) -> Price {
+        self.purchase_price(BPS.saturating_add(self.spread_bps))
+    }
+
+    /// Returns what a sale costs the merchant's deposit, with the fee.
+    pub(crate) fn debit(&self) -> Price {
+        self.price(BPS.saturating_add(self.fee_bps))
+    }
+}

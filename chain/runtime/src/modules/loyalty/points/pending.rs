@@ -1,0 +1,66 @@
+//! Awards that wait for the end of a return period. Their points are issued only then.
+
+use super::state::{Customer, ENTRIES, PENDING, PENDING_UNITS, Program, TOTALS, Totals};
+use crate::modules::prelude::*;
+
+/// A sale: its merchant and its reference.
+pub(super) type Sale = (AccountId, String);
+
+pub(super) fn count(
+    context: &mut Context<'_, '_>,
+    program: &Program,
+    customer: Customer,
+    change: impl Fn(u64) -> u64,
+) {
+    let at = customer.current(context, program.asset).position(program.asset);
+    match change(context.get(&PENDING_UNITS, &at).unwrap_or(0)) {
+        0 => context.delete(&PENDING_UNITS, &at),
+        units => context.put(&PENDING_UNITS, &at, &units),
+    }
+    Totals::update(context, &program.merchant, |totals| totals.pending = change(totals.pending));
+}
+
+pub(super) fn wait(context: &mut Context<'_, '_>, sale: &Sale, ms: u64) {
+    let at = context.time.plus(ms);
+    context.put(&PENDING, sale, &at.0);
+    context.schedule_named(Priority::User, at, sale, encode(sale));
+}
+
+/// Keeps an award pending, if the merchant has chosen that. Returns whether it has.
+pub(super) fn defer(
+    context: &mut Context<'_, '_>,
+    program: &Program,
+    sale: &Sale,
+    customer: Customer,
+    units: u64,
+) -> Outcome<bool> {
+    let totals = if context.protocol() >= 4 { context.get(&TOTALS, &program.merchant) } else { None };
+    let Some(totals) = totals.filter(|totals| totals.pending_s > 0) else { return Ok(false) };
+    add(add(totals.pending, units)?, context.supply(program.asset)?)?;
+    if let Customer::Account(account) = customer {
+        context.check_account(&account)?;
+        context.appoint(account);
+    }
+    count(context, program, customer, |before| before.saturating_add(units));
+    wait(context, sale, u64::from(totals.pending_s).saturating_mul(1000));
+    Ok(true)
+}
+
+/// Takes reversed units from a sale's award, if it is pending. Returns whether it is.
+pub(super) fn reduce(
+    context: &mut Context<'_, '_>,
+    program: &Program,
+    sale: &Sale,
+    customer: Customer,
+    units: u64,
+) -> bool {
+    let Some(at_ms) = (context.protocol() >= 4).then(|| context.get(&PENDING, sale)).flatten() else {
+        return false;
+    };
+    count(context, program, customer, |before| before.saturating_sub(units));
+    if context.get(&ENTRIES, sale).is_some_and(|recorded| recorded.reversible == Some(0)) {
+        context.cancel_named(Priority::User, Time(at_ms), sale);
+        context.delete(&PENDING, sale);
+    }
+    true
+}

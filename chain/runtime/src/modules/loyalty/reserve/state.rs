@@ -1,0 +1,43 @@
+//! The basket's table, and the reserve's accounts.
+
+use crate::modules::prelude::*;
+
+/// The points in the basket, by asset id.
+pub const BASKET: Table<Position, Listing> = Table::new(RESERVE_MODULE, "basket");
+
+/// The account that has the deposited points.
+pub(super) const POT: &str = "basket";
+
+/// One merchant's points in the basket.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "BasketListing")]
+pub struct Listing {
+    /// The merchant's account.
+    pub merchant: AccountId,
+    /// Its points.
+    pub asset: AssetId,
+    /// The most units of POINT that can be outstanding against them.
+    #[serde(with = "Decimal")]
+    pub ceiling: u64,
+    /// The share of their value that a deposit does not mint, in basis points.
+    pub haircut_bps: u16,
+    /// The units of points that are deposited.
+    #[serde(with = "Decimal")]
+    pub points: u64,
+    /// The units of POINT that are outstanding against them.
+    #[serde(with = "Decimal")]
+    pub minted: u64,
+}
+
+/// The account that issues POINT.
+pub(super) const ISSUER: &str = "issuer";
+
+/// Returns the account that has the points in the basket.
+pub fn basket_account() -> AccountId {
+    pot(RESERVE_MODULE, POT)
+}
+
+/// Returns the account that issues POINT, and through which paid withdrawals pass.
+pub fn withdrawals_account() -> AccountId {
+    pot(RESERVE_MODULE, ISSUER)
+}

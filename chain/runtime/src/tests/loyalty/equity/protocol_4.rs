@@ -1,0 +1,57 @@
+//! The rules of protocol 4, on chains that were upgraded to it.
+
+mod allowances;
+mod cover;
+mod every_action;
+mod governance;
+mod keys;
+mod orders;
+
+use super::mall::*;
+use super::*;
+use crate::members::Right;
+use crate::recovery::{Act as Recovery, Guardians};
+
+const CAROL: u8 = 40;
+const DAVE: u8 = 41;
+const NEW_KEY: u8 = 42;
+
+fn redeem(units: u64, reference: &str) -> Body {
+    Points::Redeem { merchant: account(TEA), units, reference: reference.into() }.body()
+}
+
+impl Chain {
+    pub(super) fn upgraded(mut self) -> Self {
+        while let protocol @ ..4 = Reader(&self.state).protocol().unwrap().0 {
+            self.ok(COUNCIL, self.upgrade(protocol + 1, &SEATS).body());
+            self.pass(1);
+        }
+        self
+    }
+
+    fn with(mut self, parameter: &str, value: u64) -> Self {
+        self.ok(COUNCIL, set(parameter, value));
+        self.ok(COUNCIL, Decision::Membership { keys: SEATS.map(public).into(), joining: Vec::new() }.body());
+        self.pass(1);
+        self
+    }
+
+    /// Returns the name of the result, or of the reason for a skip.
+    fn outcome(&mut self, who: u8, key: u8, body: Body) -> String {
+        let unsigned = self.by(who, body).unsigned;
+        match self.one(signed(unsigned, &if who == COUNCIL { vec![30, 31] } else { vec![key] })) {
+            Ok((0, _)) => "ok".into(),
+            Ok((code, _)) => crate::result_code(code).name.into(),
+            Err(why) => format!("{why:?}"),
+        }
+    }
+
+    #[track_caller]
+    fn fails(&mut self, who: u8, body: Body, name: &str) {
+        assert_eq!(self.outcome(who, who, body), name);
+    }
+
+    fn allowance(&self, who: u8) -> u64 {
+        Reader(&self.state).allowance(&account(who)).unwrap()
+    }
+}

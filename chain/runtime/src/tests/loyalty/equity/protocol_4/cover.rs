@@ -1,0 +1,108 @@
+//! The cover of points and of POINT.
+
+use super::*;
+use crate::settlement::LIABILITIES;
+
+#[test]
+fn bought_points_stay_covered_until_the_claim_period_ends() {
+    let mut chain = Chain::consortium().upgraded();
+    chain.ok(ALICE, buy(TEA, 9000));
+    chain.ok(TEA, award(TEA, "gift", wallet(CAROL), 5000));
+    chain.fails(CAROL, sell(TEA, 5000), "empty_deposit");
+    chain.ok(TEA, Membership::Leave.body());
+    (0..5).for_each(|_| chain.pass(30 * DAY));
+    chain.fails(TEA, take_excess(TEA, 1), "below_required_deposit");
+    chain.copy().ok(ALICE, sell(TEA, 9000));
+    (0..2).for_each(|_| chain.pass(30 * DAY));
+    chain.ok(TEA, take_excess(TEA, chain.deposit(TEA).open.closing));
+}
+
+#[test]
+fn a_statement_shows_each_movement_and_the_deposit_follows_the_points() {
+    let mut chain = Chain::consortium().upgraded();
+    chain.ok(TEA, award(TEA, "first", wallet(ALICE), 1000));
+    chain.pass(30 * DAY);
+    chain.ok(TEA, award(TEA, "sale", wallet(ALICE), 90_000));
+    chain.ok(TEA, record(TEA, "refund", Change::Reverse { sale: "sale".into(), units: Some(7) }));
+    for body in
+        [buy(TEA, 50), redeem(30, "lunch"), sell(TEA, 20), Act::Burn { asset: asset(TEA), units: 3 }.body()]
+    {
+        chain.ok(ALICE, body);
+    }
+    chain.pass(30 * DAY);
+    let owed = Reader(&chain.state).get(&LIABILITIES, &statement_position(TEA.into(), 2)).unwrap().unwrap();
+    assert_eq!(
+        [owed.opening, owed.awarded, owed.bought, owed.redeemed, owed.sold, owed.reversed, owed.burnt],
+        [1000, 90_000, 50, 30, 20, 7, 3]
+    );
+    assert_eq!([owed.closing, owed.value, chain.deposit(TEA).required], [90_990, 9_099_000, 912_630]);
+}
+
+#[test]
+fn a_defaulted_listing_is_reported_liquidated_and_written_off() {
+    let mut chain = Chain::consortium().upgraded();
+    let listing = |chain: &Chain| crate::reserve::basket(Reader(&chain.state), chain.time()).unwrap()[0];
+    let liquidate = Reserve::Liquidate { merchant: account(TEA) }.body();
+    chain.ok(TEA, award(TEA, "gift", wallet(CAROL), 750));
+    [mint(TEA, 250), sell(TEA, 500)].into_iter().for_each(|body| chain.ok(CAROL, body));
+    chain.fails(BOB, liquidate.clone(), "not_in_default");
+    chain.ok(COUNCIL, set_status(TEA, Status::Revoked));
+    assert_eq!([listing(&chain).value, listing(&chain).listing.minted], [9850, 20_000]);
+    chain.ok(BOB, liquidate);
+    assert_eq!(listing(&chain).listing.minted, 10_200);
+    chain
+        .ok(BOB, Reserve::WriteOff { merchant: account(TEA), units: FUNDS, reference: String::new() }.body());
+    assert_eq!(chain.has(BOB, POINT), FUNDS - 10_200);
+    assert_eq!(listing(&chain).listing.merchant, account(NOODLE));
+}
+
+#[test]
+fn a_pending_award_cannot_be_sold_before_its_refund() {
+    let mut chain = Chain::consortium().upgraded();
+    chain.ok(TEA, Points::SetPending { seconds: 3600 }.body());
+    for (sale, units) in [("whole", None), ("part", Some(40))] {
+        chain.ok(TILL, award(TEA, sale, wallet(CAROL), 50));
+        chain.fails(CAROL, sell(TEA, 1), "insufficient_balance");
+        chain.ok(TILL, record(TEA, &format!("refund {sale}"), Change::Reverse { sale: sale.into(), units }));
+    }
+    chain.pass(HOUR);
+    assert_eq!([chain.has(CAROL, asset(TEA)), chain.card(TEA, wallet(CAROL)).debt], [10, 0]);
+}
+
+#[test]
+fn point_cannot_be_burnt_and_an_upgrade_accounts_for_earlier_burns() {
+    let mut chain = Chain::unlisted();
+    let burn = Act::Burn { asset: POINT, units: 5 }.body();
+    let both = vec![chain.by(ALICE, burn.clone()), chain.by(COUNCIL, chain.upgrade(4, &SEATS).body())];
+    chain.run_unchecked(&Modules, both);
+    assert!(crate::check_invariants(&chain.state).is_err());
+    chain.pass(1);
+    chain.fails(ALICE, burn, "backed_asset");
+}
+
+#[test]
+fn bridged_wmall_earns_no_dividends() {
+    use crate::channels::{
+        Act::{Connect, Send},
+        Side::Lock,
+    };
+    let mut chain = Chain::listed(&[TEA]);
+    let earning = chain.equity().earning;
+    let send =
+        Send { peer: [1; 32], to: account(TEA), units: 500, timeout_ms: DAY, reference: String::new() }
+            .body();
+    chain.ok(
+        COUNCIL,
+        Connect {
+            peer: [1; 32],
+            epoch: 0,
+            validators: SEATS.map(public).into(),
+            side: Lock { asset: WMALL },
+        }
+        .body(),
+    );
+    chain.ok(TEA, send.clone());
+    let mut chain = chain.upgraded();
+    chain.ok(TEA, send);
+    assert_eq!(chain.equity().earning, earning - 1000);
+}

@@ -1,0 +1,48 @@
+//! Accounts' keys, guardians and allowances.
+
+use serde_json::json;
+use wmall_chain_api::{AddressSecret, KeyFile};
+use wmall_chain_runtime::recovery::{Act, Protection, Signers};
+use wmall_client_light::ChainError;
+use wmall_client_store::ReaderKey;
+use wmall_ledger::{Account, AccountId, Body, decode};
+
+use crate::client::ChainClient;
+
+impl ChainClient {
+    /// Returns the action that replaces an account's key with `new`, its [`KeyFile::successor`]. Save `new` first.
+    pub fn rotation(&self, new: &KeyFile) -> Body {
+        Act::Rotate {
+            key: new.public(),
+            reader_key: ReaderKey::of_account(new).id().bytes(),
+            address_key: AddressSecret::of(new).public(),
+        }
+        .body()
+    }
+
+    /// Returns an account's guardians, and the requests to replace its key, without a proof.
+    ///
+    /// # Errors
+    ///
+    /// Fails if no validator responds, or the token may not see this.
+    pub async fn protection(&self, account: &AccountId) -> Result<Protection, ChainError> {
+        self.query_as("recovery", json!({ "protection": account })).await
+    }
+
+    /// Returns what is left of an account's allowance, or `None` if it needs none. The result has no proof.
+    ///
+    /// # Errors
+    ///
+    /// Fails if no validator responds, or the token may not see this.
+    pub async fn allowance(&self, account: &AccountId) -> Result<Option<u64>, ChainError> {
+        self.query_as("members", json!({ "allowance": account })).await
+    }
+
+    /// Returns an account's keys, with a proof if the token may see the account.
+    pub(crate) async fn signers(&self, account: &AccountId) -> Result<Option<Signers>, ChainError> {
+        match self.entry(self.nearest().await?, account, None).await {
+            Err(ChainError::Refused(_)) => self.query_as("recovery", json!({ "signers": account })).await,
+            proven => Ok(proven?.0.map(|bytes| decode::<Account>(&bytes)).transpose()?.map(Into::into)),
+        }
+    }
+}

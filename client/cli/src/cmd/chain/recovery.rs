@@ -1,0 +1,139 @@
+//! `wmall chain key rotate` and `wmall chain recovery`: replacing keys.
+
+use wmall_chain_runtime::recovery::{Act, Guardians, Protection};
+use wmall_ledger::show_key;
+
+use super::account::{address, parse_key};
+use super::prelude::*;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum RecoveryCommand {
+    /// Name the accounts that can replace your key if you lose it.
+    #[command(after_help = "wmall chain recovery guardians $ACCOUNT --delay 7days --key alice.key")]
+    Guardians {
+        /// Addresses of up to 8 guardians.
+        #[arg(required_unless_present = "none")]
+        accounts: Vec<AccountId>,
+        /// Remove all guardians.
+        #[arg(long, conflicts_with = "accounts")]
+        none: bool,
+        /// How many must agree. The default is a majority.
+        #[arg(long)]
+        threshold: Option<u8>,
+        /// Time in which you can object.
+        #[arg(long, value_name = "TIME", value_parser = parse_duration, default_value = "7days")]
+        delay: Duration,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
+    /// As a guardian, ask that a new key replace an account's key.
+    #[command(after_help = "wmall chain recovery request $ACCOUNT $KEY --key guardian.key")]
+    Request {
+        /// Address of the account.
+        account: AccountId,
+        /// Public key from `wmall chain key new --account`.
+        #[arg(value_parser = parse_key)]
+        new_key: Hex,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
+    /// Draft a council decision that replaces a member's key after `recovery.delay_s`.
+    #[command(after_help = "wmall chain recovery decide $ACCOUNT $KEY --out decision")]
+    Decide {
+        /// Address of the account.
+        account: AccountId,
+        /// Public key from `wmall chain key new --account`.
+        #[arg(value_parser = parse_key)]
+        new_key: Hex,
+        #[command(flatten)]
+        out: DecisionFile,
+    },
+    /// Cancel all requests to replace your key.
+    #[command(after_help = "wmall chain recovery object --key alice.key")]
+    Object {
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
+    /// Show an account's guardians, and the requests to replace its key.
+    #[command(after_help = "wmall chain recovery show alice.key")]
+    Show {
+        /// Address of the account, or its key file.
+        #[arg(value_parser = parse_account)]
+        account: AccountOf,
+    },
+}
+
+/// Saves the new key before the change is sent. A second run continues with that file.
+pub(super) async fn rotate(context: &Context, out: &Path, args: &ExecuteArgs) -> Outcome {
+    let chain = context.chain()?;
+    let old = args.key()?;
+    let keys = chain.keys_of(&old.account()).await?.unwrap_or(vec![old.public()]);
+    let new = if out.exists() {
+        load(out)?
+    } else {
+        old.successor().map_err(|error| Failure::local("cannot generate a key", &error))?
+    };
+    if new.account() != old.account()
+        || new.lineage().nth(1).is_none_or(|replaced| replaced.public() != old.public())
+    {
+        return Err(Failure::usage(format!("{} exists and holds another key", out.display()))
+            .hint("choose a new file for -O"));
+    }
+    if keys == [new.public()] {
+        context.confirm(format!("{} is already the account's key", out.display()));
+        return Ok(());
+    }
+    if keys != [old.public()] {
+        return Err(Failure::usage("this is not the account's only current key").hint(
+            "rotate with the current key; an account with several keys uses the action `keys` of an SDK",
+        ));
+    }
+    if !out.exists() {
+        new.save(out).map_err(|error| Failure::local("cannot write the key file", &error))?;
+    }
+    context.confirm(format!(
+        "the new key is in {}; back it up, and keep the old one until the change is final",
+        out.display()
+    ));
+    execute(context, &chain, chain.rotation(&new), args).await
+}
+
+fn describe(Protection { guardians, requests, .. }: &Protection) -> String {
+    let Guardians { accounts, threshold, delay_s } = guardians;
+    let rule = if accounts.is_empty() {
+        "no guardians".into()
+    } else {
+        format!("{threshold} of {} guardians, after {delay_s} s", accounts.len())
+    };
+    let named = accounts.iter().map(|guardian| ("guardian", guardian.address()));
+    let asked = requests.iter().map(|request| {
+        let by =
+            if request.by == wmall_ledger::council() { "the council".into() } else { address(request.by) };
+        let due = request
+            .due_ms
+            .map_or("when enough guardians agree".into(), |at_ms| format!("at {}", time(at_ms)));
+        ("request", format!("{} by {by}; it applies {due}", show_key(&request.key)))
+    });
+    fields([("rule", rule)].into_iter().chain(named).chain(asked))
+}
+
+pub(super) async fn run(context: &Context, chain: &ChainClient, command: RecoveryCommand) -> Outcome {
+    let (act, args) = match command {
+        RecoveryCommand::Show { account } => {
+            return context.format.print(&chain.protection(&id_of(account)?).await?, describe);
+        }
+        RecoveryCommand::Decide { account, new_key, out } => {
+            return propose(context, chain, Act::Recover { account, key: new_key.0 }.body(), &out).await;
+        }
+        RecoveryCommand::Request { account, new_key, execute } => {
+            (Act::Recover { account, key: new_key.0 }, execute)
+        }
+        RecoveryCommand::Object { execute } => (Act::Object, execute),
+        RecoveryCommand::Guardians { accounts, threshold, delay, execute, .. } => {
+            let threshold = threshold.unwrap_or((accounts.len() / 2 + 1) as u8);
+            let delay_s = delay.as_secs().try_into().unwrap_or(u32::MAX);
+            (Act::SetGuardians(Guardians { accounts, threshold, delay_s }), execute)
+        }
+    };
+    execute(context, chain, act.body(), &args).await
+}

@@ -1,0 +1,84 @@
+//! `wmall points rotate-secret`.
+
+use std::collections::BTreeSet;
+
+use futures_util::{StreamExt, TryStreamExt, stream};
+use wmall_chain_api::MemberSecret;
+use wmall_chain_runtime::points::{Act, Customer, MAX_ENTRIES};
+
+use super::merchant::{SecretArgs, parse_member};
+use crate::cmd::chain::prelude::*;
+
+#[derive(Debug, Args)]
+pub(crate) struct RotateArgs {
+    /// Text file with all member numbers, one per line. The chain does not know them.
+    members: PathBuf,
+    /// File to create for the new secret. Give the same file again to continue, or to move further numbers.
+    #[arg(short = 'O', long, value_name = "FILE")]
+    out: PathBuf,
+    #[command(flatten)]
+    secret: SecretArgs,
+    #[command(flatten)]
+    sign: SignArgs,
+}
+
+fn read_numbers(file: &Path) -> Outcome<BTreeSet<String>> {
+    let text = wmall_runtime::text::read(file)
+        .map_err(|error| Failure::local(format!("cannot read {}", file.display()), &error))?;
+    let lines =
+        text.split(['\n', '\r']).map(|line| line.trim().trim_matches('"')).filter(|line| !line.is_empty());
+    lines
+        .map(|line| {
+            parse_member(line).map_err(|why| {
+                Failure::usage(format!("{line:?}: {why}")).hint("write one member number per line")
+            })
+        })
+        .collect()
+}
+
+pub(super) async fn rotate(context: &Context, chain: &ChainClient, args: RotateArgs) -> Outcome {
+    let key = load(&args.sign.key)?;
+    let numbers = read_numbers(&args.members)?;
+    let program = chain.points(&key.account()).await?;
+    let failed =
+        |error: &dyn std::error::Error| Failure::local("cannot use the file of the new secret", error);
+    let new = match args.out.exists() {
+        true => MemberSecret::load(&args.out).map_err(|error| failed(&error))?,
+        false => MemberSecret::of(&KeyFile::generate().map_err(|error| failed(&error))?),
+    };
+    let old = match args.secret.given(Some(&key))? {
+        Some(old) if new.fingerprint() == program.fingerprint => old,
+        _ => args.secret.checked(&program, Some(&key))?,
+    };
+    if old.fingerprint() == new.fingerprint() {
+        return Err(Failure::usage("-O names the current secret").hint("choose a new file"));
+    }
+    let moves = Vec::from_iter(numbers.iter().map(|number| (old.member(number), new.member(number))));
+    if !args.out.exists() {
+        new.save(&args.out).map_err(|error| failed(&error))?;
+    }
+    for batch in moves.chunks(MAX_ENTRIES).chain(moves.is_empty().then_some(&[][..])) {
+        chain
+            .planner(&key)
+            .run(Act::Rekey { fingerprint: new.fingerprint(), moves: batch.to_vec() }.body())
+            .await?;
+    }
+    context.confirm(format!(
+        "moved {} member numbers; pass {} as --member-secret from now on",
+        moves.len(),
+        args.out.display()
+    ));
+    let cards =
+        stream::iter(moves).map(async |(_, id)| chain.card(program.asset, &Customer::Member(id)).await);
+    let found =
+        cards.buffered(8).try_fold(0u64, async |sum, card| Ok(sum.saturating_add(card.balance))).await?;
+    if found < program.held {
+        let why = format!(
+            "{} points are under member numbers that the file does not list",
+            show_amount(program.held - found, program.decimals)
+        );
+        return Err(Failure::check("not_found", why)
+            .hint("keep the old secret, complete the file, and run the same command again"));
+    }
+    Ok(())
+}

@@ -1,0 +1,50 @@
+//! Health findings about the ledger's scheduled actions and disputes.
+
+use wmall_chain_base::BacklogView;
+use wmall_proto::health::{Finding, Severity};
+
+const MAX_LAG_MS: u64 = 60_000;
+
+/// The codes of the findings. All are warnings.
+pub const BACKLOG_CODES: [&str; 3] = ["SCHEDULE_LAGS", "ACTION_FAILED", "DISPUTES_UNDECIDED"];
+
+pub(crate) fn findings(BacklogView { lag_ms, failed, late_disputes, .. }: &BacklogView) -> Vec<Finding> {
+    let checks = [
+        (
+            (*lag_ms > MAX_LAG_MS).then(|| format!("scheduled actions run {} s late", lag_ms / 1000)),
+            "deadlines and scheduled transfers catch up by themselves; lower the load if the lag grows",
+        ),
+        (
+            failed.last().map(|last| {
+                format!("{} scheduled action(s) failed within a day, the last in {last}", failed.len())
+            }),
+            "`wmall chain block` lists the receipt; `wmall gov proposals` shows whether it was a proposal",
+        ),
+        (
+            (*late_disputes > 0).then(|| {
+                format!("{late_disputes} dispute(s) have used over half of their time for a ruling")
+            }),
+            "ask an arbiter to rule; see `wmall settlement disputes` and `wmall order ls --disputed`",
+        ),
+    ];
+    let finding = |(code, (what, advice)): (_, (Option<String>, _))| {
+        Some(Finding { code, severity: Severity::Warning, what: what?, advice, muted: false })
+    };
+    BACKLOG_CODES.into_iter().zip(checks).filter_map(finding).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_kind_of_late_work_has_a_finding() {
+        let mut view = BacklogView::default();
+        view.lag_ms = MAX_LAG_MS;
+        assert_eq!(findings(&view), []);
+        view.lag_ms += 1;
+        view.failed.push("block 7: insufficient balance".into());
+        view.late_disputes = 1;
+        assert_eq!(Vec::from_iter(findings(&view).iter().map(|found| found.code)), BACKLOG_CODES);
+    }
+}

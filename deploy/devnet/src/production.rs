@@ -1,0 +1,90 @@
+//! A consortium's settings for a devnet: TLS and tokens on the validators, and one directory per party.
+
+use std::fs;
+use std::io::Write;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+
+use wmall_chain_api::{KeyFile, Token, TokenRole};
+use wmall_client::{ChainAccess, ClientConfig};
+use wmall_ledger::AccountId;
+
+use crate::error::{DevnetError, at, failed};
+use crate::layout::{Layout, NodeKind, NodePlan, write};
+
+fn write_private(path: &Path, text: &str) -> Result<(), DevnetError> {
+    let file = fs::File::options().write(true).create_new(true).mode(0o600).open(path);
+    file.and_then(|mut file| file.write_all(text.as_bytes())).map_err(at(path))
+}
+
+fn add_token(root: &Path, name: &str, role: TokenRole, file: &Path) -> Result<(), DevnetError> {
+    write_private(
+        file,
+        &format!("{}\n", Token::add_with_role(&root.join("rpc/tokens"), name, role).map_err(failed)?),
+    )
+}
+
+/// Writes the validators' certificate and the operators' tokens, which makes the directory a production devnet.
+pub(crate) fn prepare(root: &Path, nodes: &[NodePlan]) -> Result<(), DevnetError> {
+    let directory = root.join("rpc");
+    crate::cleanup::require_unused([directory.clone(), root.join("parties")])?;
+    fs::create_dir_all(&directory).map_err(at(&directory))?;
+    let host = |node: &NodePlan| {
+        if let NodeKind::Validator { rpc } = node.kind { Some(rpc.ip().to_string()) } else { None }
+    };
+    let certified =
+        rcgen::generate_simple_self_signed(Vec::from_iter(nodes.iter().filter_map(host))).map_err(failed)?;
+    write_private(&directory.join("rpc.pem"), &certified.cert.pem())?;
+    write_private(&directory.join("rpc.key"), &certified.signing_key.serialize_pem())?;
+    add_token(root, "node-operator", TokenRole::Operator, &directory.join("operator.token"))?;
+    add_token(root, "monitoring", TokenRole::Auditor, &directory.join("auditor.token"))
+}
+
+/// Creates a party's directory with a token for its account alone, and returns its `client.toml`. A staff token also
+/// sees the account's merchants, or the matters of the council and the arbiters.
+///
+/// # Errors
+///
+/// Fails if the devnet is not a production devnet, or the name is invalid or taken.
+pub fn add_party(
+    layout: &Layout,
+    name: &str,
+    account: AccountId,
+    is_staff: bool,
+) -> Result<PathBuf, DevnetError> {
+    if !layout.is_production() {
+        return Err(DevnetError::Plan("only a devnet from `devnet up --production` has parties".into()));
+    }
+    wmall_proto::NodeName::new(name).map_err(|why| DevnetError::Plan(why.to_string()))?;
+    let directory = layout.party(name);
+    crate::cleanup::require_unused([directory.join("rpc.token")])?;
+    fs::create_dir_all(&directory).map_err(at(&directory))?;
+    let role = if is_staff { TokenRole::Staff(account) } else { TokenRole::Holder(account) };
+    add_token(layout.root(), name, role, &directory.join("rpc.token"))?;
+    let channels =
+        (1..).map(|number| layout.channel(&format!("channel-{number}"))).take_while(|file| file.exists());
+    for source in [layout.client()].into_iter().chain(channels) {
+        let ClientConfig { metadata, mut chain, .. } =
+            ClientConfig::load(&source.canonicalize().map_err(at(&source))?).map_err(failed)?;
+        if let Some(chain) = &mut chain {
+            chain.access =
+                Some(ChainAccess { authorities: "../../rpc/rpc.pem".into(), token: "rpc.token".into() });
+        }
+        let config = ClientConfig { chain, ..ClientConfig::new("../../identities/client".into(), metadata) };
+        write(&directory.join(source.file_name().unwrap_or_default()), config.to_text())?;
+    }
+    Ok(directory.join("client.toml"))
+}
+
+/// Creates the key of a party, and on a production devnet its directory.
+///
+/// # Errors
+///
+/// Fails if the name is invalid or taken.
+pub fn new_party(layout: &Layout, name: &str, is_staff: bool) -> Result<KeyFile, DevnetError> {
+    let key = KeyFile::generate().map_err(failed)?;
+    if layout.is_production() {
+        add_party(layout, name, key.account(), is_staff)?;
+    }
+    key.save(&layout.key(name)).map_err(failed).map(|()| key)
+}
