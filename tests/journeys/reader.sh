@@ -96,8 +96,10 @@ production() {
 as_signer() {
   local devnet name
   devnet=$(dirname "${WMALL_CONFIG:-.}")
-  if [[ -d $devnet/parties && $* =~ --key\ ([^ ]+) ]]; then
-    local key=${BASH_REMATCH[1]}
+  local key=${WMALL_KEY:-}
+  [[ ! $* =~ ([^ ]+[.]key)( |$) ]] || key=${BASH_REMATCH[1]}
+  # The operator also administers the store and audits the chain.
+  if [[ -d $devnet/parties && -f $key && $key != */operator.key ]]; then
     name=$(basename "$key" .key)
     [ -d "$devnet/parties/$name" ] || "$WMALL_BIN" -q devnet party "$name" --dir "$devnet" --account "$key" >/dev/null
     local -x WMALL_CONFIG=$devnet/parties/$name/client.toml

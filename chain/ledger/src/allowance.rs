@@ -19,8 +19,11 @@ use crate::table::Table;
 
 /// The work that costs one unit of an allowance, or the fee of a plain transfer. Less than this is included.
 pub const WORK_UNIT: u64 = 32 << 10;
-/// Number of [`Exemption::Daily`] transactions of an account per UTC day.
-pub const DAILY_EXEMPTIONS: u8 = 16;
+/// Number of [`Exemption::Daily`] transactions that an account can send once its allowance is used up. It regains one
+/// each day.
+pub const MAX_EXEMPTIONS: u8 = 16;
+/// The most that such a transaction may cost.
+pub(crate) const EXEMPT_UNITS: u64 = 16;
 /// The most that a transaction without a permit passes on to one account.
 const MAX_SHARE: u64 = 32;
 const DAY_MS: u64 = 86_400_000;
@@ -41,7 +44,7 @@ const ALLOWANCES: Table<[u8; 16], Allowance> = Table::new(0, "allowances");
 pub enum Exemption {
     /// It cannot.
     Never,
-    /// The action claims, cashes out or protects what the sender owns. See [`DAILY_EXEMPTIONS`].
+    /// The action claims, cashes out or protects what the sender owns. See [`MAX_EXEMPTIONS`].
     Daily,
     /// The module bounds how often the action can succeed.
     Always,
@@ -50,7 +53,7 @@ pub enum Exemption {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Allowance {
     pub(crate) left: u64,
-    /// The day of the last exempt transaction, and their count on that day.
+    /// The day of the last exempt transaction, and how many were not regained then.
     day: u64,
     exempted: u8,
 }
@@ -65,11 +68,11 @@ impl Allowance {
     /// Returns the allowance after a transaction that costs `units`.
     pub(crate) fn after(self, units: u64, exemption: Exemption, now: Time) -> Result<Self, Fault> {
         let day = now.0 / DAY_MS;
-        let exempted = if self.day == day { self.exempted } else { 0 };
+        let exempted = u64::from(self.exempted).saturating_sub(day.saturating_sub(self.day)) as u8;
         match exemption {
             _ if units == 0 => Ok(self),
             Exemption::Always => Ok(self),
-            Exemption::Daily if exempted < DAILY_EXEMPTIONS => {
+            Exemption::Daily if self.left < units && units <= EXEMPT_UNITS && exempted < MAX_EXEMPTIONS => {
                 Ok(Self { day, exempted: exempted.saturating_add(1), ..self })
             }
             _ => Ok(Self { left: self.left.checked_sub(units).ok_or(Fault::NoAllowance)?, ..self }),

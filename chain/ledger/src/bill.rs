@@ -24,6 +24,9 @@ pub(crate) fn lacks_permit(state: &Overlay<'_>, rules: &Rules, payer: &AccountId
     rules.is_restricted && fee == 0 && *payer != council() && state.get(&PERMITS, payer).is_none()
 }
 
+/// The weight of a proof that costs one unit of an allowance.
+const WEIGHT_PER_UNIT: u32 = 8;
+
 #[derive(Clone, Copy)]
 pub(crate) struct Price {
     pub(crate) rule: FeeRule,
@@ -43,6 +46,7 @@ pub(crate) struct Bill<'a> {
     affordable: u64,
     lacks_permit: bool,
     allowance: Option<Allowance>,
+    proof_units: u64,
 }
 
 impl<'a> Bill<'a> {
@@ -64,13 +68,31 @@ impl<'a> Bill<'a> {
         let funds = if work_fee > 0 { money::holding(state, &payer, rules.fees.asset).balance } else { 0 };
         let affordable =
             funds.min(unsigned.max_fee).saturating_sub(price.least).checked_div(work_fee).unwrap_or(u64::MAX);
-        Self { runtime, unsigned, rules, now, payer, price, work_fee, affordable, lacks_permit, allowance }
+        let proof_units =
+            allowance.map_or(0, |_| (runtime.proof_weight(&unsigned.body) / WEIGHT_PER_UNIT).into());
+        Self {
+            runtime,
+            unsigned,
+            proof_units,
+            rules,
+            now,
+            payer,
+            price,
+            work_fee,
+            affordable,
+            lacks_permit,
+            allowance,
+        }
     }
 
     /// Whether a block skips the transaction. `is_new` is true for its sender's first one.
     pub(crate) fn is_barred(&self, is_new: bool) -> bool {
         let may_begin = self.allowance.is_some_and(|own| own.left > 0 || self.payer == self.unsigned.sender);
-        self.lacks_permit && (is_new && !may_begin || self.runtime.needs_permit(&self.unsigned.body))
+        // An allowance pays for a proof, but not for an asset or a record.
+        let pays_proof = self.proof_units > 0
+            && self.allowance.is_some_and(|own| self.after(own, self.proof_units).is_ok());
+        self.lacks_permit
+            && (is_new && !may_begin || !pays_proof && self.runtime.needs_permit(&self.unsigned.body))
     }
 
     fn after(&self, allowance: Allowance, units: u64) -> Result<Allowance, Fault> {
@@ -87,7 +109,9 @@ impl<'a> Bill<'a> {
     /// Returns the most work that the payer can pay for.
     pub(crate) fn max_work(&self) -> u64 {
         let limited = self.allowance.filter(|own| self.after(*own, TRANSACTION_WORK / WORK_UNIT).is_err());
-        let units = limited.map_or(self.affordable, |own| own.left);
+        let units = limited.map_or(self.affordable, |own| {
+            own.left.max(self.after(own, allowance::EXEMPT_UNITS).map_or(0, |_| allowance::EXEMPT_UNITS))
+        });
         units.saturating_mul(WORK_UNIT).saturating_add(WORK_UNIT - 1).min(TRANSACTION_WORK)
     }
 
@@ -121,7 +145,9 @@ impl<'a> Bill<'a> {
                 }
             }
             Some(before) => {
-                let after = self.after(before, leaves.saturating_add(work)).map_err(|fault| fault as u16)?;
+                let after = self
+                    .after(before, leaves.saturating_add(work).saturating_add(self.proof_units))
+                    .map_err(|fault| fault as u16)?;
                 self.use_allowance(state, after, &ran.appointed);
             }
             None if leaves == 0 => {}
@@ -134,7 +160,7 @@ impl<'a> Bill<'a> {
     /// Charges the work of a failed transaction, and returns its fee.
     pub(crate) fn settle_failure(&self, state: &mut Overlay<'_>, work: u64) -> u64 {
         if let Some(before) = self.allowance {
-            let units = state.new_leaves().saturating_add(work / WORK_UNIT);
+            let units = state.new_leaves().saturating_add(work / WORK_UNIT).saturating_add(self.proof_units);
             self.use_allowance(state, self.after(before, units).unwrap_or(before.emptied()), &[]);
         }
         self.price.least.saturating_add(self.work_fee.saturating_mul(work / WORK_UNIT))

@@ -22,8 +22,8 @@ pub enum Fault {
     AboveCap = 6,
     /// The transaction would grow the state of a restricted chain for free.
     #[error(
-        "on this chain, adding accounts, assets or records needs a fee, a permitted sponsor, or the council's \
-         permission (`wmall chain council permit`)"
+        "on this chain, a new account needs an allowance; assets and records need a fee, a permitted sponsor, or the \
+         council's permission (`wmall chain council permit`)"
     )]
     NotPermitted = 7,
     /// The hold does not exist any more, or belongs to another module.

@@ -68,7 +68,7 @@ mod trie;
 pub use account::{Account, BadKeys, Holding, MAX_KEYS, MAX_LANES};
 pub use accrual::{SHARES, STREAM, Share, Stream};
 pub use address::{BadAddress, parse_key, show_key};
-pub use allowance::{ALLOWANCE, DAILY_EXEMPTIONS, Exemption, WORK_UNIT};
+pub use allowance::{ALLOWANCE, Exemption, MAX_EXEMPTIONS, WORK_UNIT};
 pub use archive_rule::ArchiveRule;
 pub use asset::{ASSET_TERMS, Asset, AssetTerms, FROZEN, MAX_NAME, SYMBOLS, is_symbol};
 pub use bill::FEE_TOO_LOW;

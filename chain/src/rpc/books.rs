@@ -35,7 +35,9 @@ pub(super) async fn broken_invariant(ledger: &Ledger) -> RpcResult<Option<String
     let turn = TURN
         .try_lock()
         .map_err(|_| error(ApiCode::Unavailable, "another audit is running; try again later"))?;
-    let Some(frozen) = ledger.state().freeze().map_err(unreadable)? else { return Ok(None) };
+    let Some(frozen) = ledger.state().freeze().map_err(unreadable)? else {
+        return Err(error(ApiCode::Unavailable, "no block is final yet"));
+    };
     let check = move || {
         let _turn = turn;
         let mut copy = BTreeMap::new();

@@ -40,23 +40,28 @@ export type LedgerEvent =
 export type Stream = { module: number; asset: number; idle: Array<Uint8Array>; earning: bigint; index: bigint; pending: bigint; from_ms: bigint; until_ms: bigint };
 export type Share = { deposited: bigint; index: bigint; accrued: bigint };
 export type AssetTerms = { symbol: string; cap: bigint | null; freezable: boolean };
+export type FailedAction = { body: Body; code: number; height: bigint; time: bigint };
 export type Hold = { module: number; terms: HoldTerms; expiry: bigint };
 export type AssetsAct =
   | { transfer: { asset: number; outputs: Array<[string, bigint]> } }
   | { create: { name: string; decimals: number } }
   | { issue: { asset: number; to: string; units: bigint } }
   | { burn: { asset: number; units: bigint } }
-  | { schedule: { asset: number; to: string; units: bigint; at_ms: bigint } };
+  | { schedule: { asset: number; to: string; units: bigint; at_ms: bigint } }
+  | { cancel: { transaction: string; at_ms: bigint } };
 export type AssetsAssetCreated = { asset: number };
 export type ChannelsSide =
   | { lock: { asset: number } }
-  | { vouchers: { symbol: string; decimals: number } };
+  | { vouchers: { symbol: string; decimals: number } }
+  | { bound_vouchers: { of: number; symbol: string; decimals: number } };
 export type ChannelsAct =
   | { connect: { peer: Uint8Array; epoch: bigint; validators: Array<Uint8Array>; side: ChannelsSide } }
   | { follow: { peer: Uint8Array; checkpoint: Uint8Array } }
   | { send: { peer: Uint8Array; to: string; units: bigint; timeout_ms: bigint; reference: string } }
   | { claim: { peer: Uint8Array; id: bigint; proof: Uint8Array } }
-  | { settle: { id: bigint; proof: Uint8Array } };
+  | { settle: { id: bigint; proof: Uint8Array } }
+  | { pause: { peer: Uint8Array; paused: boolean } }
+  | { repoint: { peer: Uint8Array; successor: Uint8Array; validators: Array<Uint8Array> } };
 export type ChannelsTransfer = { id: bigint; peer: Uint8Array; from: string; to: string; units: bigint; is_return: boolean; deadline_ms: bigint };
 export type ChannelsEvent =
   | { sent: ChannelsTransfer }
@@ -64,6 +69,7 @@ export type ChannelsEvent =
   | { delivered: ChannelsTransfer }
   | { refunded: ChannelsTransfer };
 export type ChannelsPeer = { chain: Uint8Array; epoch: bigint; validators: Array<Uint8Array>; asset: number; is_voucher: boolean; locked: bigint };
+export type ChannelsLink = { peer: Uint8Array; own: Uint8Array; trusted: Uint8Array; bound: number | null; is_paused: boolean };
 export type CouncilReady = { key: Uint8Array; epoch: bigint; address: string; signature: Uint8Array };
 export type CouncilSupport = { key: Uint8Array; newest: number; signature: Uint8Array };
 export type CouncilAct =
@@ -151,7 +157,8 @@ export type GovAct =
   | { elect: { candidates: Array<string> } }
   | { propose: GovMotion }
   | { vote: { proposal: bigint; approves: boolean } }
-  | { answer: { roll_call: bigint; connected: Array<Uint8Array> } };
+  | { answer: { roll_call: bigint; connected: Array<Uint8Array> } }
+  | { cancel: { proposal: bigint } };
 export type GovEvent =
   | { proposed: { proposal: bigint } };
 export type GovStage =
@@ -197,7 +204,9 @@ export type MallStep =
   | { dispute: { reason: string } }
   | { rule: { refund: bigint; penalty: bigint; reason: string } }
   | "close"
-  | { rate: { sku: string; stars: number } };
+  | { rate: { sku: string; stars: number } }
+  | { refund_all: { restock: boolean } }
+  | "withdraw_return";
 export type MallTarget =
   | "banner"
   | { keyword: string };
@@ -264,12 +273,15 @@ export type MembersStatus =
   | "revoked";
 export type MembersRight =
   | "till"
-  | "finance";
+  | "finance"
+  | "rates";
 export type MembersAct =
   | { admit: { account: string; name: string; roles: Array<MembersRole>; deposit: bigint } }
   | { set_status: { account: string; status: MembersStatus } }
   | { delegate: { account: string; right: MembersRight; daily_limit: bigint } }
-  | { dismiss: { account: string } };
+  | { dismiss: { account: string } }
+  | { sponsor: { account: string; units: number } }
+  | "leave";
 export type MembersMember = { account: string; id: number; name: string; roles: Array<MembersRole>; status: MembersStatus; deposit: bigint };
 export type MembersEvent =
   | { member: MembersMember }
@@ -299,7 +311,9 @@ export type PointsAct =
   | { redeem: { merchant: string; units: bigint; reference: string } }
   | { offer_link: { merchant: string; member: Uint8Array; account: string } }
   | { accept_link: { merchant: string } }
-  | { return: { merchant: string; units: bigint; reference: string } };
+  | { return: { merchant: string; units: bigint; reference: string } }
+  | { set_pending: { seconds: number } }
+  | { rekey: { fingerprint: Uint8Array; moves: Array<[Uint8Array, Uint8Array]> } };
 export type PointsEvent =
   | { created: { merchant: string; asset: number } }
   | { recorded: { asset: number; customer: PointsCustomer; units: bigint; debt: bigint } }
@@ -318,7 +332,12 @@ export type PrivateCollection = { number: number; owner: string; bucket: string;
 export type PrivatePrivateRecord = { collection: string; id: Uint8Array; author: string; time_ms: bigint; purged_ms: bigint | null };
 export type RecordsRecord = { topic: string; data: Uint8Array };
 export type RecordsRecorded = { transaction: string };
-export type ReserveListing = { merchant: string; asset: number; ceiling: bigint; haircut_bps: number; points: bigint; minted: bigint };
+export type RecoveryGuardians = { accounts: Array<string>; threshold: number; delay_s: number };
+export type RecoveryAct =
+  | { rotate: { key: Uint8Array; reader_key: Uint8Array; address_key: Uint8Array } }
+  | { set_guardians: RecoveryGuardians }
+  | { recover: { account: string; key: Uint8Array } }
+  | "object";
 export type ReserveAct =
   | { open: { symbol: string } }
   | { list: { merchant: string; ceiling: bigint; haircut_bps: number } }
@@ -327,8 +346,13 @@ export type ReserveAct =
   | { pay: { withdrawal: bigint } }
   | { decline: { withdrawal: bigint } }
   | { mint: { merchant: string; units: bigint; limit: bigint; reference: string } }
-  | { redeem: { merchant: string; units: bigint; limit: bigint; reference: string } };
+  | { redeem: { merchant: string; units: bigint; limit: bigint; reference: string } }
+  | { correct: { gateway: string; reference: string; units: bigint } }
+  | { move: { from: string; to: string; units: bigint } }
+  | { liquidate: { merchant: string } }
+  | { write_off: { merchant: string; units: bigint; reference: string } };
 export type ReserveGateway = { account: string; id: number; attested: bigint; pending: bigint; day: bigint; today: bigint };
+export type ReserveListing = { merchant: string; asset: number; ceiling: bigint; haircut_bps: number; points: bigint; minted: bigint };
 export type RewardsBudget = { trade: bigint; storage: bigint };
 export type RewardsAttestors = { accounts: Array<string>; threshold: number };
 export type RewardsRegistration = { disk: Uint8Array; account: string; signed_ms: bigint; signature: Uint8Array };
@@ -343,6 +367,7 @@ export type RewardsAct =
 export type RewardsPeriod = { number: number; from_ms: bigint; until_ms: bigint; fees: bigint; trade_reward: bigint; storage_reward: bigint; is_unattested: boolean };
 export type RewardsEarnings = { claimable: bigint; fees: bigint; period: number; community: string | null };
 export type RewardsNodeReward = { figures: RewardsNodeFigures; account: string | null; reward: bigint };
+export type SettlementLiability = { opening: bigint; awarded: bigint; bought: bigint; redeemed: bigint; sold: bigint; reversed: bigint; burnt: bigint; closing: bigint; pending: bigint; value: bigint; cover: bigint; pending_s: number; claim_until_ms: bigint | null };
 export type SettlementAct =
   | { deposit: { merchant: string; units: bigint; reference: string } }
   | { withdraw: { merchant: string; units: bigint; reference: string } }
@@ -398,7 +423,8 @@ export type Action =
   | { channels: ChannelsAct }
   | { private: PrivateAct }
   | { credentials: CredentialsAct }
-  | { shielded: ShieldedAct };
+  | { shielded: ShieldedAct }
+  | { recovery: RecoveryAct };
 export type DecodedEvent =
   | { ledger: LedgerEvent }
   | { assets: AssetsAssetCreated }
@@ -443,6 +469,7 @@ export interface Types {
   Stream: Stream;
   Share: Share;
   AssetTerms: AssetTerms;
+  FailedAction: FailedAction;
   Hold: Hold;
   AssetsAct: AssetsAct;
   AssetsAssetCreated: AssetsAssetCreated;
@@ -451,6 +478,7 @@ export interface Types {
   ChannelsTransfer: ChannelsTransfer;
   ChannelsEvent: ChannelsEvent;
   ChannelsPeer: ChannelsPeer;
+  ChannelsLink: ChannelsLink;
   CouncilReady: CouncilReady;
   CouncilSupport: CouncilSupport;
   CouncilAct: CouncilAct;
@@ -550,9 +578,11 @@ export interface Types {
   PrivatePrivateRecord: PrivatePrivateRecord;
   RecordsRecord: RecordsRecord;
   RecordsRecorded: RecordsRecorded;
-  ReserveListing: ReserveListing;
+  RecoveryGuardians: RecoveryGuardians;
+  RecoveryAct: RecoveryAct;
   ReserveAct: ReserveAct;
   ReserveGateway: ReserveGateway;
+  ReserveListing: ReserveListing;
   RewardsBudget: RewardsBudget;
   RewardsAttestors: RewardsAttestors;
   RewardsRegistration: RewardsRegistration;
@@ -561,6 +591,7 @@ export interface Types {
   RewardsPeriod: RewardsPeriod;
   RewardsEarnings: RewardsEarnings;
   RewardsNodeReward: RewardsNodeReward;
+  SettlementLiability: SettlementLiability;
   SettlementAct: SettlementAct;
   SettlementEvent: SettlementEvent;
   SettlementLineKind: SettlementLineKind;
@@ -583,11 +614,16 @@ export interface Tables {
   "ledger.asset-terms": [number, AssetTerms];
   "ledger.symbols": [string, number];
   "ledger.frozen": [[number, Uint8Array], null];
+  "ledger.failed-actions": [null, Array<FailedAction>];
   "ledger.holds": [bigint, Hold];
   "ledger.permits": [string, null];
+  "ledger.predecessors": [null, Array<Uint8Array>];
+  "ledger.suspended": [null, Array<string>];
   "channels.peers": [Uint8Array, ChannelsPeer];
   "channels.outbox": [bigint, ChannelsTransfer];
   "channels.claimed": [[Uint8Array, bigint], null];
+  "channels.links": [Uint8Array, ChannelsLink];
+  "channels.bound-outbox": [bigint, [ChannelsTransfer, number]];
   "credentials.issuers": [string, CredentialsIssuer];
   "credentials.holders": [bigint, CredentialsHolder];
   "credentials.purposes": [CredentialsPurposeId, CredentialsPurpose];
@@ -602,6 +638,7 @@ export interface Tables {
   "gov.locks": [string, GovLock];
   "gov.voters": [string, GovVoter];
   "gov.proposals": [bigint, GovProposal];
+  "gov.failures": [bigint, number];
   "gov.roll-call": [null, GovRollCall];
   "gov.presence": [null, Array<GovPresence>];
   "mall.orders": [bigint, MallOrder];
@@ -619,11 +656,12 @@ export interface Tables {
   "points.merchants": [bigint, string];
   "points.cards": [bigint, PointsCard];
   "points.entries": [[string, string], PointsRecorded];
+  "points.pending-units": [bigint, bigint];
   "private.readers": [string, Uint8Array];
   "private.collections": [string, PrivateCollection];
   "private.records": [bigint, PrivatePrivateRecord];
-  "reserve.basket": [bigint, ReserveListing];
   "reserve.gateways": [bigint, ReserveGateway];
+  "reserve.basket": [bigint, ReserveListing];
   "rewards.budget": [null, RewardsBudget];
   "rewards.open-period": [null, RewardsPeriod];
   "rewards.periods": [bigint, RewardsPeriod];
@@ -631,6 +669,7 @@ export interface Tables {
   "rewards.attestors": [null, RewardsAttestors];
   "rewards.payouts": [Uint8Array, [string, bigint]];
   "rewards.node-rewards": [bigint, Array<RewardsNodeReward>];
+  "settlement.liabilities": [bigint, SettlementLiability];
   "settlement.deposits": [bigint, SettlementDeposit];
   "settlement.statements": [bigint, SettlementStatement];
   "shielded.pools": [bigint, ShieldedPool];
@@ -693,6 +732,7 @@ export const LAYOUTS: Record<string, Layout> = {
     "Stream": ["struct", {"module": "u16", "asset": "u32", "idle": ["list", ["fixed", 16]], "earning": "u64", "index": "u128", "pending": "u64", "from_ms": "u64", "until_ms": "u64"}],
     "Share": ["struct", {"deposited": "u64", "index": "u128", "accrued": "u128"}],
     "AssetTerms": ["struct", {"symbol": "string", "cap": ["option", "u64"], "freezable": "bool"}],
+    "FailedAction": ["struct", {"body": "Body", "code": "u16", "height": "u64", "time": "u64"}],
     "Hold": ["struct", {"module": "u16", "terms": "HoldTerms", "expiry": "u128"}],
     "AssetsAct": ["enum", {
         "transfer": ["struct", {"asset": "u32", "outputs": ["list", ["tuple", ["account", "u64"]]]}],
@@ -700,11 +740,13 @@ export const LAYOUTS: Record<string, Layout> = {
         "issue": ["struct", {"asset": "u32", "to": "account", "units": "u64"}],
         "burn": ["struct", {"asset": "u32", "units": "u64"}],
         "schedule": ["struct", {"asset": "u32", "to": "account", "units": "u64", "at_ms": "u64"}],
+        "cancel": ["struct", {"transaction": "id", "at_ms": "u64"}],
     }],
     "AssetsAssetCreated": ["struct", {"asset": "u32"}],
     "ChannelsSide": ["enum", {
         "lock": ["struct", {"asset": "u32"}],
         "vouchers": ["struct", {"symbol": "string", "decimals": "u8"}],
+        "bound_vouchers": ["struct", {"of": "u32", "symbol": "string", "decimals": "u8"}],
     }],
     "ChannelsAct": ["enum", {
         "connect": ["struct", {"peer": ["fixed", 32], "epoch": "u64", "validators": ["list", ["fixed", 32]], "side": "ChannelsSide"}],
@@ -712,6 +754,8 @@ export const LAYOUTS: Record<string, Layout> = {
         "send": ["struct", {"peer": ["fixed", 32], "to": "account", "units": "u64", "timeout_ms": "u64", "reference": "string"}],
         "claim": ["struct", {"peer": ["fixed", 32], "id": "u64", "proof": "bytes"}],
         "settle": ["struct", {"id": "u64", "proof": "bytes"}],
+        "pause": ["struct", {"peer": ["fixed", 32], "paused": "bool"}],
+        "repoint": ["struct", {"peer": ["fixed", 32], "successor": ["fixed", 32], "validators": ["list", ["fixed", 32]]}],
     }],
     "ChannelsTransfer": ["struct", {"id": "u64", "peer": ["fixed", 32], "from": "account", "to": "account", "units": "u64", "is_return": "bool", "deadline_ms": "u64"}],
     "ChannelsEvent": ["enum", {
@@ -721,6 +765,7 @@ export const LAYOUTS: Record<string, Layout> = {
         "refunded": "ChannelsTransfer",
     }],
     "ChannelsPeer": ["struct", {"chain": ["fixed", 32], "epoch": "u64", "validators": ["list", ["fixed", 32]], "asset": "u32", "is_voucher": "bool", "locked": "u64"}],
+    "ChannelsLink": ["struct", {"peer": ["fixed", 32], "own": ["fixed", 32], "trusted": ["fixed", 32], "bound": ["option", "u32"], "is_paused": "bool"}],
     "CouncilReady": ["struct", {"key": ["fixed", 32], "epoch": "u64", "address": "string", "signature": ["fixed", 64]}],
     "CouncilSupport": ["struct", {"key": ["fixed", 32], "newest": "u16", "signature": ["fixed", 64]}],
     "CouncilAct": ["enum", {
@@ -819,6 +864,7 @@ export const LAYOUTS: Record<string, Layout> = {
         "propose": "GovMotion",
         "vote": ["struct", {"proposal": "u64", "approves": "bool"}],
         "answer": ["struct", {"roll_call": "u64", "connected": ["list", ["fixed", 32]]}],
+        "cancel": ["struct", {"proposal": "u64"}],
     }],
     "GovEvent": ["enum", {
         "proposed": ["struct", {"proposal": "u64"}],
@@ -871,6 +917,8 @@ export const LAYOUTS: Record<string, Layout> = {
         "rule": ["struct", {"refund": "u64", "penalty": "u64", "reason": "string"}],
         "close": "unit",
         "rate": ["struct", {"sku": "string", "stars": "u8"}],
+        "refund_all": ["struct", {"restock": "bool"}],
+        "withdraw_return": "unit",
     }],
     "MallTarget": ["enum", {
         "banner": "unit",
@@ -947,12 +995,15 @@ export const LAYOUTS: Record<string, Layout> = {
     "MembersRight": ["enum", {
         "till": "unit",
         "finance": "unit",
+        "rates": "unit",
     }],
     "MembersAct": ["enum", {
         "admit": ["struct", {"account": "account", "name": "string", "roles": ["list", "MembersRole"], "deposit": "u64"}],
         "set_status": ["struct", {"account": "account", "status": "MembersStatus"}],
         "delegate": ["struct", {"account": "account", "right": "MembersRight", "daily_limit": "u64"}],
         "dismiss": ["struct", {"account": "account"}],
+        "sponsor": ["struct", {"account": "account", "units": "u32"}],
+        "leave": "unit",
     }],
     "MembersMember": ["struct", {"account": "account", "id": "u32", "name": "string", "roles": ["list", "MembersRole"], "status": "MembersStatus", "deposit": "u64"}],
     "MembersEvent": ["enum", {
@@ -989,6 +1040,8 @@ export const LAYOUTS: Record<string, Layout> = {
         "offer_link": ["struct", {"merchant": "account", "member": ["fixed", 16], "account": "account"}],
         "accept_link": ["struct", {"merchant": "account"}],
         "return": ["struct", {"merchant": "account", "units": "u64", "reference": "string"}],
+        "set_pending": ["struct", {"seconds": "u32"}],
+        "rekey": ["struct", {"fingerprint": ["fixed", 32], "moves": ["list", ["tuple", [["fixed", 16], ["fixed", 16]]]]}],
     }],
     "PointsEvent": ["enum", {
         "created": ["struct", {"merchant": "account", "asset": "u32"}],
@@ -1010,7 +1063,13 @@ export const LAYOUTS: Record<string, Layout> = {
     "PrivatePrivateRecord": ["struct", {"collection": "string", "id": ["fixed", 32], "author": "account", "time_ms": "u64", "purged_ms": ["option", "u64"]}],
     "RecordsRecord": ["struct", {"topic": "string", "data": "bytes"}],
     "RecordsRecorded": ["struct", {"transaction": "id"}],
-    "ReserveListing": ["struct", {"merchant": "account", "asset": "u32", "ceiling": "u64", "haircut_bps": "u16", "points": "u64", "minted": "u64"}],
+    "RecoveryGuardians": ["struct", {"accounts": ["list", "account"], "threshold": "u8", "delay_s": "u32"}],
+    "RecoveryAct": ["enum", {
+        "rotate": ["struct", {"key": ["fixed", 32], "reader_key": ["fixed", 32], "address_key": ["fixed", 32]}],
+        "set_guardians": "RecoveryGuardians",
+        "recover": ["struct", {"account": "account", "key": ["fixed", 32]}],
+        "object": "unit",
+    }],
     "ReserveAct": ["enum", {
         "open": ["struct", {"symbol": "string"}],
         "list": ["struct", {"merchant": "account", "ceiling": "u64", "haircut_bps": "u16"}],
@@ -1020,8 +1079,13 @@ export const LAYOUTS: Record<string, Layout> = {
         "decline": ["struct", {"withdrawal": "u64"}],
         "mint": ["struct", {"merchant": "account", "units": "u64", "limit": "u64", "reference": "string"}],
         "redeem": ["struct", {"merchant": "account", "units": "u64", "limit": "u64", "reference": "string"}],
+        "correct": ["struct", {"gateway": "account", "reference": "string", "units": "u64"}],
+        "move": ["struct", {"from": "account", "to": "account", "units": "u64"}],
+        "liquidate": ["struct", {"merchant": "account"}],
+        "write_off": ["struct", {"merchant": "account", "units": "u64", "reference": "string"}],
     }],
     "ReserveGateway": ["struct", {"account": "account", "id": "u32", "attested": "u64", "pending": "u64", "day": "u64", "today": "u64"}],
+    "ReserveListing": ["struct", {"merchant": "account", "asset": "u32", "ceiling": "u64", "haircut_bps": "u16", "points": "u64", "minted": "u64"}],
     "RewardsBudget": ["struct", {"trade": "u64", "storage": "u64"}],
     "RewardsAttestors": ["struct", {"accounts": ["list", "account"], "threshold": "u8"}],
     "RewardsRegistration": ["struct", {"disk": ["fixed", 32], "account": "account", "signed_ms": "u64", "signature": ["fixed", 64]}],
@@ -1037,6 +1101,7 @@ export const LAYOUTS: Record<string, Layout> = {
     "RewardsPeriod": ["struct", {"number": "u32", "from_ms": "u64", "until_ms": "u64", "fees": "u64", "trade_reward": "u64", "storage_reward": "u64", "is_unattested": "bool"}],
     "RewardsEarnings": ["struct", {"claimable": "u64", "fees": "u64", "period": "u32", "community": ["option", "account"]}],
     "RewardsNodeReward": ["struct", {"figures": "RewardsNodeFigures", "account": ["option", "account"], "reward": "u64"}],
+    "SettlementLiability": ["struct", {"opening": "u64", "awarded": "u64", "bought": "u64", "redeemed": "u64", "sold": "u64", "reversed": "u64", "burnt": "u64", "closing": "u64", "pending": "u64", "value": "u64", "cover": "u64", "pending_s": "u32", "claim_until_ms": ["option", "u64"]}],
     "SettlementAct": ["enum", {
         "deposit": ["struct", {"merchant": "account", "units": "u64", "reference": "string"}],
         "withdraw": ["struct", {"merchant": "account", "units": "u64", "reference": "string"}],
@@ -1101,6 +1166,7 @@ export const MODULES: Record<string, [number, Layout, Layout]> = {
     "private": [19, "PrivateAct", "unit"],
     "credentials": [20, "CredentialsAct", "CredentialsEvent"],
     "shielded": [21, "ShieldedAct", "unit"],
+    "recovery": [22, "RecoveryAct", "unit"],
 };
 
 /** The module and name of each table, and the layouts of its keys and values. */
@@ -1110,11 +1176,16 @@ export const TABLES: Record<keyof Tables, [number, string, Layout, Layout]> = {
     "ledger.asset-terms": [0, "asset-terms", "u32", "AssetTerms"],
     "ledger.symbols": [0, "symbols", "string", "u32"],
     "ledger.frozen": [0, "frozen", ["tuple", ["u32", ["fixed", 16]]], "unit"],
+    "ledger.failed-actions": [0, "failed-actions", "unit", ["list", "FailedAction"]],
     "ledger.holds": [0, "holds", "position", "Hold"],
     "ledger.permits": [0, "permits", "account", "unit"],
+    "ledger.predecessors": [0, "predecessors", "unit", ["list", ["fixed", 32]]],
+    "ledger.suspended": [0, "suspended", "unit", ["list", "account"]],
     "channels.peers": [18, "peers", ["fixed", 32], "ChannelsPeer"],
     "channels.outbox": [18, "outbox", "position", "ChannelsTransfer"],
     "channels.claimed": [18, "claimed", ["tuple", [["fixed", 32], "u64"]], "unit"],
+    "channels.links": [18, "links", ["fixed", 32], "ChannelsLink"],
+    "channels.bound-outbox": [18, "bound-outbox", "position", ["tuple", ["ChannelsTransfer", "u32"]]],
     "credentials.issuers": [20, "issuers", "account", "CredentialsIssuer"],
     "credentials.holders": [20, "holders", "position", "CredentialsHolder"],
     "credentials.purposes": [20, "purposes", "CredentialsPurposeId", "CredentialsPurpose"],
@@ -1129,6 +1200,7 @@ export const TABLES: Record<keyof Tables, [number, string, Layout, Layout]> = {
     "gov.locks": [16, "locks", "account", "GovLock"],
     "gov.voters": [16, "voters", "account", "GovVoter"],
     "gov.proposals": [16, "proposals", "position", "GovProposal"],
+    "gov.failures": [16, "failures", "position", "u16"],
     "gov.roll-call": [16, "roll-call", "unit", "GovRollCall"],
     "gov.presence": [16, "presence", "unit", ["list", "GovPresence"]],
     "mall.orders": [17, "orders", "position", "MallOrder"],
@@ -1146,11 +1218,12 @@ export const TABLES: Record<keyof Tables, [number, string, Layout, Layout]> = {
     "points.merchants": [9, "merchants", "position", "account"],
     "points.cards": [9, "cards", "position", "PointsCard"],
     "points.entries": [9, "entries", ["tuple", ["account", "string"]], "PointsRecorded"],
+    "points.pending-units": [9, "pending-units", "position", "u64"],
     "private.readers": [19, "readers", "account", ["fixed", 32]],
     "private.collections": [19, "collections", "string", "PrivateCollection"],
     "private.records": [19, "records", "position", "PrivatePrivateRecord"],
-    "reserve.basket": [10, "basket", "position", "ReserveListing"],
     "reserve.gateways": [10, "gateways", "position", "ReserveGateway"],
+    "reserve.basket": [10, "basket", "position", "ReserveListing"],
     "rewards.budget": [14, "budget", "unit", "RewardsBudget"],
     "rewards.open-period": [14, "open-period", "unit", "RewardsPeriod"],
     "rewards.periods": [14, "periods", "position", "RewardsPeriod"],
@@ -1158,6 +1231,7 @@ export const TABLES: Record<keyof Tables, [number, string, Layout, Layout]> = {
     "rewards.attestors": [14, "attestors", "unit", "RewardsAttestors"],
     "rewards.payouts": [14, "payouts", ["fixed", 32], ["tuple", ["account", "u64"]]],
     "rewards.node-rewards": [14, "node-rewards", "position", ["list", "RewardsNodeReward"]],
+    "settlement.liabilities": [12, "liabilities", "position", "SettlementLiability"],
     "settlement.deposits": [12, "deposits", "position", "SettlementDeposit"],
     "settlement.statements": [12, "statements", "position", "SettlementStatement"],
     "shielded.pools": [21, "pools", "position", "ShieldedPool"],
@@ -1175,11 +1249,13 @@ export const RESULT_CODES: Partial<Record<number, [string, string]>> = {
     4: ["no_effect", "the id is reserved, and cannot be an account"],
     5: ["no_effect", "the asset's issuer has frozen the paying account"],
     6: ["no_effect", "the supply would exceed the asset's cap"],
-    7: ["no_effect", "on this chain, adding accounts, assets or records needs a fee, a permitted sponsor, or the council's permission (`wmall chain council permit`)"],
+    7: ["no_effect", "on this chain, a new account needs an allowance; assets and records need a fee, a permitted sponsor, or the council's permission (`wmall chain council permit`)"],
     8: ["no_effect", "there is no such hold; it may have been captured or voided, or have expired"],
     9: ["no_effect", "a symbol has 2 to 12 capital letters and digits, and starts with a letter"],
     10: ["no_effect", "another asset has this symbol"],
     11: ["no_effect", "the proof is invalid, or was made for another transaction"],
+    12: ["no_effect", "the account's allowance on this chain is too low for this transaction"],
+    13: ["no_effect", "the account is frozen, because the council has suspended its member"],
     16: ["no_effect", "the chain has no such module"],
     17: ["no_effect", "the payload is malformed"],
     18: ["no_effect", "a value is zero, empty or out of range"],
@@ -1194,16 +1270,19 @@ export const RESULT_CODES: Partial<Record<number, [string, string]>> = {
     27: ["no_effect", "another change of the validators is pending until the next epoch"],
     28: ["no_effect", "the evidence is invalid or too old"],
     29: ["no_effect", "a validator rejoined less than ten minutes ago"],
+    100: ["no_effect", "the sender has no such transfer; it is paid or cancelled, or was scheduled before protocol 4"],
+    101: ["no_effect", "POINT is backed by money, so only the reserve burns it"],
     400: ["no_effect", "not every validator has announced the next protocol version"],
     600: ["no_effect", "the asset was not created with the option to freeze accounts"],
     601: ["no_effect", "the asset already has a symbol, which cannot be changed"],
     700: ["reference_used", "the sender has already used this reference for a different payment"],
     701: ["no_effect", "only the hold's payee may do this"],
-    800: ["no_effect", "the account is not a member; staff must name their merchant"],
+    800: ["no_effect", "the account is not a member"],
     801: ["no_effect", "the member does not have the role that this action needs"],
     802: ["no_effect", "the council has suspended or revoked the member"],
     803: ["no_effect", "only the merchant, or its staff with the necessary right, may do this"],
     804: ["daily_limit", "this exceeds the staff key's daily limit; the merchant can raise it"],
+    805: ["no_effect", "this exceeds the sponsor's daily quota (members.sponsor_quota)"],
     900: ["no_effect", "the merchant has not created its points"],
     901: ["no_effect", "the merchant already has its points"],
     902: ["reference_used", "the merchant has used this reference for a different entry"],
@@ -1220,6 +1299,9 @@ export const RESULT_CODES: Partial<Record<number, [string, string]>> = {
     1006: ["no_effect", "this would mint more POINT against these points than their ceiling allows"],
     1007: ["no_effect", "these points in the basket are worth less than the POINT minted against them"],
     1008: ["no_effect", "the basket has too few of these points"],
+    1009: ["no_effect", "the gateway has no attestation with this reference since protocol 4"],
+    1010: ["no_effect", "only its recipient, the council and for a limited time its gateway can correct an attestation"],
+    1011: ["no_effect", "the merchant is neither revoked nor overdue with its deposit"],
     1100: ["no_effect", "the merchant has not posted a rate"],
     1101: ["stale_rate", "the merchant's rate has expired; the merchant must post it again"],
     1102: ["no_effect", "the rate would change too much within a day (exchange.max_change_bps, by default 20%)"],
@@ -1244,9 +1326,9 @@ export const RESULT_CODES: Partial<Record<number, [string, string]>> = {
     1403: ["no_effect", "a disk's signature is invalid, dated in the future, or older than its last registration"],
     1500: ["no_effect", "only WMALL and merchants' points are traded on the market"],
     1501: ["no_effect", "an account has at most 16 open orders, and a market maker 128"],
-    1502: ["no_effect", "this side of the book is full; an order must be better and as large as one in it, and outlast the next auction"],
+    1502: ["no_effect", "this side of the book is full; an order must beat the worst one in it, and outlast the next auction"],
     1503: ["no_effect", "the sender has no such open order; it may have traded, expired or been displaced"],
-    1504: ["no_effect", "the treasury has made no offer, or WMALL has not traded for a day"],
+    1504: ["no_effect", "the treasury has made no offer, or WMALL has traded too little for a day"],
     1505: ["no_effect", "this exceeds the treasury's daily limit or its funds"],
     1506: ["no_effect", "the other party must sign a swap, and it cannot have a sponsor"],
     1507: ["no_effect", "the order has displaced another one, so it cannot be cancelled before the next auction"],
@@ -1263,13 +1345,15 @@ export const RESULT_CODES: Partial<Record<number, [string, string]>> = {
     1610: ["no_effect", "too many proposals are in their vote: 4 of this proposer, or 64 in all"],
     1611: ["no_effect", "there is no such proposal, or its vote has ended"],
     1612: ["no_effect", "only the seats vote on a protocol matter, with the member's or the validator's key"],
+    1613: ["no_effect", "the seats have cancelled the proposal"],
+    1614: ["no_effect", "the proposal has not passed, or is no longer waiting for its execution"],
     1700: ["no_effect", "the merchant has not opened a shop"],
     1701: ["no_effect", "the shop is closed, or its stake is too low"],
     1702: ["no_effect", "the shop does not sell this product or variant"],
     1703: ["out_of_stock", "too few units are in stock"],
     1704: ["no_effect", "the order exceeds a variant's limit per buyer"],
     1705: ["terms_changed", "the price is higher, or the return period shorter, than the transaction allows"],
-    1706: ["no_effect", "there is no order with this number"],
+    1706: ["no_effect", "there is no order with this number, or it was pruned (mall.retention_s)"],
     1707: ["no_effect", "the sender may not take this step for this order"],
     1708: ["wrong_state", "the order's state does not allow this step, or its deadline has passed"],
     1709: ["no_effect", "the order does not have these units, or their return period has ended"],
@@ -1284,6 +1368,8 @@ export const RESULT_CODES: Partial<Record<number, [string, string]>> = {
     1803: ["no_effect", "the transfer's deadline has passed, so it can only be refunded"],
     1804: ["no_effect", "the transfer can still be claimed"],
     1805: ["no_effect", "the other chain would take more than is locked for it"],
+    1806: ["no_effect", "the council has paused the bridge"],
+    1807: ["no_effect", "the other chain has locked another asset than the vouchers stand for"],
     1900: ["no_effect", "the account has no reader key"],
     1901: ["no_effect", "there is no such collection or record"],
     1902: ["no_effect", "only a member can add a record, its author or the owner purge it, and the owner choose members"],
@@ -1300,6 +1386,8 @@ export const RESULT_CODES: Partial<Record<number, [string, string]>> = {
     2102: ["no_effect", "the inputs and the outputs do not add up"],
     2103: ["no_effect", "the asset's auditor must sign too"],
     2104: ["no_effect", "the pool holds less than would be taken out"],
+    2200: ["no_effect", "only a guardian may ask for a new key, and for a suspended member only the council"],
+    2201: ["no_effect", "nobody has asked to replace this account's key"],
 };
 
 /** The name and the hint of each result code. */
@@ -1310,14 +1398,16 @@ export const RESULT_NAMES: Partial<Record<number, [string, string]>> = {
     4: ["reserved_account", "check the recipient's address"],
     5: ["frozen", "ask the asset's issuer to lift the freeze"],
     6: ["above_cap", "issue less; `wmall asset show` shows the supply and the cap"],
-    7: ["not_permitted", "add a sponsor that has a permit, or ask the council for one"],
+    7: ["not_permitted", "ask a merchant for `wmall chain allowance grant`, or the council for a permit"],
     8: ["unknown_hold", "check the hold's number"],
     9: ["bad_symbol", "choose another symbol"],
     10: ["symbol_taken", "choose another symbol"],
     11: ["bad_proof", "create the transaction again, and do not change it afterwards"],
+    12: ["no_allowance", "ask a merchant for `wmall chain allowance grant`; redeeming and cashing out still work"],
+    13: ["suspended", "ask the council to resume the member, or to replace its key"],
     16: ["unknown_module", "check the chain's protocol version with `wmall chain status`"],
     17: ["malformed", "encode the action with an SDK that matches the chain's protocol"],
-    18: ["out_of_bounds", "correct the value; docs/limits.md has the limits"],
+    18: ["out_of_bounds", "change the value that the cause names, and send it again"],
     19: ["unknown_asset", "`wmall asset ls` lists the assets"],
     20: ["insufficient_balance", "lower the amount, or add funds; `wmall chain account` shows the balances"],
     21: ["overflow", "lower the amount"],
@@ -1329,16 +1419,19 @@ export const RESULT_NAMES: Partial<Record<number, [string, string]>> = {
     27: ["change_due", "try again once the next epoch has started"],
     28: ["bad_evidence", "submit evidence from a recent epoch of this chain"],
     29: ["too_soon", "try again in ten minutes"],
+    100: ["not_scheduled", "check the transaction's id, and sign with its sender's key"],
+    101: ["backed_asset", "`wmall reserve withdraw` pays it out as money"],
     400: ["unsupported_protocol", "upgrade the validators; `wmall chain status` shows their releases"],
     600: ["not_freezable", "create a new asset with `wmall asset create --freezable`"],
     601: ["has_symbol", "use the symbol that `wmall asset show` prints"],
     700: ["reference_used", "`wmall chain reference` shows its first use; choose another reference"],
     701: ["not_payee", "sign with the payee's key, or wait until the hold expires"],
-    800: ["not_member", "`wmall member ls` lists the members"],
+    800: ["not_member", "`wmall member ls` lists the members; where a command has --merchant, staff must give it"],
     801: ["wrong_role", "ask the council to admit the member with that role (`wmall member admit`)"],
     802: ["member_not_active", "ask the council to reinstate the member"],
     803: ["no_right", "sign with the merchant's key; `wmall member staff ls` shows the staff's rights"],
     804: ["daily_limit", "`wmall member staff ls` shows the limit and today's use"],
+    805: ["sponsor_quota", "grant less, or wait for the next UTC day"],
     900: ["no_points", "the merchant runs `wmall points create`"],
     901: ["has_points", "`wmall points show` shows them"],
     902: ["entry_conflict", "`wmall chain reference` shows its first use; choose another reference"],
@@ -1353,8 +1446,11 @@ export const RESULT_NAMES: Partial<Record<number, [string, string]>> = {
     1004: ["unknown_withdrawal", "`wmall reserve withdrawals` lists the open withdrawals"],
     1005: ["not_in_basket", "the council lists them with `wmall reserve list`"],
     1006: ["above_ceiling", "mint less; `wmall reserve show` shows the ceiling"],
-    1007: ["underbacked", "wait until their rate recovers; `wmall reserve show` shows their value"],
+    1007: ["underbacked", "wait until their rate or the merchant's deposit recovers; `wmall reserve show` shows their value"],
     1008: ["too_few_in_basket", "redeem fewer points; `wmall reserve show` shows the basket"],
+    1009: ["unknown_attestation", "check the reference with `wmall chain reference`"],
+    1010: ["cannot_correct", "ask the council for `wmall reserve overrule`"],
+    1011: ["not_in_default", "`wmall points show` shows the merchant's standing"],
     1100: ["no_rate", "the merchant runs `wmall exchange rate`"],
     1101: ["stale_rate", "`wmall points show` shows the merchant's rate and deposit"],
     1102: ["steep_rate_change", "change the rate in smaller steps, over several days"],
@@ -1379,7 +1475,7 @@ export const RESULT_NAMES: Partial<Record<number, [string, string]>> = {
     1403: ["bad_registration", "correct the node's clock, and register the disk again"],
     1500: ["not_traded", "choose another asset, or use `wmall market swap`"],
     1501: ["too_many_orders", "cancel one first"],
-    1502: ["book_full", "improve the price, the amount or the validity; `wmall market book` shows the book"],
+    1502: ["book_full", "improve the price or the validity; `wmall market book` shows the book"],
     1503: ["unknown_market_order", "`wmall market orders` lists the open orders"],
     1504: ["no_offer", "place an order on the market instead"],
     1505: ["offer_exhausted", "`wmall market treasury` shows what is left today"],
@@ -1398,9 +1494,11 @@ export const RESULT_NAMES: Partial<Record<number, [string, string]>> = {
     1610: ["too_many_proposals", "wait until a vote ends"],
     1611: ["proposal_not_open", "`wmall gov proposals` lists the proposals"],
     1612: ["no_seat", "sign with the key of a member that has a seat"],
+    1613: ["proposal_cancelled", "propose it again"],
+    1614: ["not_cancellable", "`wmall gov proposals` shows its stage"],
     1700: ["no_shop", "the merchant runs `wmall mall open`"],
     1701: ["shop_closed", "the merchant can run `wmall mall open`"],
-    1702: ["not_for_sale", "`wmall mall product` lists a product's SKUs"],
+    1702: ["not_for_sale", "`wmall mall product` lists a product's SKUs; a merchant adds them with `wmall mall open` and `import`"],
     1703: ["out_of_stock", "`wmall mall product` shows the current stock and prices"],
     1704: ["buyer_limit", "order fewer units"],
     1705: ["terms_changed", "`wmall mall product` shows the current stock and prices"],
@@ -1419,6 +1517,8 @@ export const RESULT_NAMES: Partial<Record<number, [string, string]>> = {
     1803: ["transfer_expired", "`wmall bridge relay` refunds the transfer"],
     1804: ["transfer_open", "run `wmall bridge relay`, or wait for the deadline"],
     1805: ["not_covered", "report this to both councils, because the other chain has issued too many vouchers"],
+    1806: ["bridge_paused", "wait until the council runs `wmall bridge resume`"],
+    1807: ["other_asset", "let the transfer expire, and have one council run `wmall bridge connect` again"],
     1900: ["no_reader_key", "it must run `wmall private register` first"],
     1901: ["unknown_record", "check the collection's name and the record's id"],
     1902: ["not_allowed", "sign with a key that has this right"],
@@ -1435,4 +1535,6 @@ export const RESULT_NAMES: Partial<Record<number, [string, string]>> = {
     2102: ["unbalanced", "build the payment with the SDK or `wmall hidden`"],
     2103: ["needs_auditor", "write a draft, which the auditor signs with `wmall hidden audit --sign`"],
     2104: ["pool_empty", "report this to the asset's issuer"],
+    2200: ["not_guardian", "sign with a guardian's key, or ask the council for `wmall chain recovery decide`"],
+    2201: ["no_key_request", "`wmall chain recovery show` lists the requests"],
 };

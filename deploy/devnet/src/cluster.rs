@@ -414,6 +414,9 @@ impl Devnet {
         };
         wait_for_nodes(&store, data, deadline).await.map_err(|what| self.not_ready(what))?;
         make_pools(&store, options).await?;
+        if self.layout.is_production() {
+            crate::production::admit_parties(&store).await?;
+        }
         if options.validators > 0 && options.settings.segment_blocks > 0 {
             make_archive(&store, (&self.layout, &options.settings), &self.state.nodes).await?;
         }

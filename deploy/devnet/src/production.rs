@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use wmall_chain_api::{KeyFile, Token, TokenRole};
 use wmall_client::{ChainAccess, ClientConfig};
 use wmall_ledger::AccountId;
+use wmall_proto::identity::{Access, Scope, User};
 
 use crate::error::{DevnetError, at, failed};
 use crate::layout::{Layout, NodeKind, NodePlan, write};
@@ -87,4 +88,10 @@ pub fn new_party(layout: &Layout, name: &str, is_staff: bool) -> Result<KeyFile,
         add_party(layout, name, key.account(), is_staff)?;
     }
     key.save(&layout.key(name)).map_err(failed).map(|()| key)
+}
+
+/// Lets the store identity that the parties share read and write objects. It cannot administer the cluster.
+pub(crate) async fn admit_parties(store: &wmall_client::Client) -> Result<(), DevnetError> {
+    let scopes = vec![Scope { bucket: None, access: Access::Write }];
+    Ok(store.set_scopes(User { name: "client".parse().map_err(failed)?, scopes }).await?)
 }

@@ -15,6 +15,13 @@ impl User {
         Self::of(cluster, cluster.path(name))
     }
 
+    /// Creates a user with an allowance, for a restricted chain.
+    pub(super) fn sponsored(cluster: &Cluster, name: &str) -> Self {
+        let user = Self::new(cluster, name);
+        Self::operator(cluster).sends(cluster, &["chain", "allowance", "grant", &user.address]);
+        user
+    }
+
     pub(crate) fn operator(cluster: &Cluster) -> Self {
         Self::of_devnet(cluster, "operator")
     }

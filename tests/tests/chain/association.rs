@@ -24,7 +24,8 @@ fn an_election_replaces_validators_while_one_winner_is_down_and_another_equivoca
     let cluster = &up_in_production(&["4", "--equity"]);
     let (operator, load) = (User::operator(cluster), Load::begin(cluster, 2));
     // One election follows another without a gap, so a ballot is never late.
-    let settings = "--set gov.seats=4 --set gov.election_s=10 --set gov.term_s=10 --set gov.voting_s=25";
+    let settings = "--set gov.seats=4 --set gov.turnout_bps=1000 \
+                    --set gov.election_s=10 --set gov.term_s=10 --set gov.voting_s=25";
     decide(cluster, &words(&format!("parameters {settings}")));
     decide(cluster, &["seats"]);
     wait_for(cluster, "the parameters are in force", |status| status["epoch"] == 1);

@@ -21,7 +21,14 @@ impl<'a> On<'a> {
     }
 
     fn output(&self, command: &str) -> std::process::Output {
-        wmall_tests::wmall(&words(&format!("--config {} -o json {command}", self.1)))
+        let mut line = format!("--config {} -o json {command}", self.1);
+        let own = self.0.signer_config(&words(command));
+        if own != self.0.config() {
+            line = line
+                .replace(&self.0.config(), &own)
+                .replace(&Self::channel(self.0).1, &own.replace("client.toml", "channel-1.toml"));
+        }
+        wmall_tests::wmall(&words(&line))
     }
 
     fn run(&self, command: &str) -> Value {
@@ -175,6 +182,9 @@ fn point_crosses_to_a_side_chain_and_back_or_is_refunded() {
     let send = |from: &On<'_>, to: &On<'_>, (payer, payee): (&User, &User), rest: &str| {
         from.run(&format!("bridge send --peer {} {} {rest} --key {}", to.1, payee.address, payer.key))
     };
+    for chain in [&main, &side] {
+        chain.run(&format!("chain allowance grant {} --key {}", relay.address, User::operator(&cluster).key));
+    }
     let relayed = || {
         let done = main.run(&format!("bridge relay --peer {} --key {}", side.1, relay.key));
         [&done["delivered"], &done["refunded"]].map(|count| count.as_u64().unwrap())

@@ -41,7 +41,8 @@ fn holders_trade_and_earn_and_a_data_node_is_rewarded() {
         &host,
         &format!("node payout {} --node-config {}", host.address, cluster.node_config("data-1").display()),
     );
-    let attest = format!("node attest --key {} --state {}", operator.key, cluster.path("attestor"));
+    // With `=`, the command gets the node operator's configuration, which can sample the store.
+    let attest = format!("node attest --key={} --state {}", operator.key, cluster.path("attestor"));
     let _attestor = Running(cluster.spawn(&words(&attest)));
 
     sends(&tea, "market sell WMALL --amount 300 --price 0.5");

@@ -261,7 +261,8 @@ fn the_explorer_locates_a_block_of_protocol_1_in_the_store() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "test-all: needs Chromium"]
 async fn consumers_merchants_and_the_council_work_in_a_browser() {
-    let cluster = &up_with_merchants(&["2", "--explorer", "--equity", "--settlement-period", "20s"]);
+    let cluster =
+        &up_with_merchants(&["2", "--explorer", "--equity", "--settlement-period", "20s", "--production"]);
     // The merchant disputes a statement, whose window must not end meanwhile.
     decide(cluster, &words("parameters --set settlement.dispute_s=3600"));
     decide(cluster, &["seats"]);

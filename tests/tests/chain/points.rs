@@ -28,7 +28,7 @@ fn a_new_merchant_awards_points_that_are_converted_and_withdrawn() {
         |user: &User, command: &str, cause: &str| assert_says(&user.fails(cluster, &words(command)), cause);
     let shows = |command: &str| cluster.json(&words(command));
 
-    fails(&shop, "points create CAKE", "not a member");
+    fails(&shop, "points create CAKE", "allowance");
     enact(
         cluster,
         &words(&format!("member admit {} --name Cakes --role merchant --deposit 200", shop.address)),
@@ -117,7 +117,7 @@ fn a_statement_closes_by_itself_and_its_export_is_verified_offline() {
 
     let files = ["statement.csv", "statement.json"].map(|name| cluster.path(name));
     for file in &files {
-        cluster.run(&["settlement", "export", "TEA", "--period", &period, "-O", file]);
+        cluster.run(&["settlement", "export", "TEA", "--points", "--period", &period, "-O", file]);
     }
     VALIDATORS.iter().for_each(|name| cluster.devnet("kill", name, &[]));
     assert_says(&std::fs::read_to_string(&files[0]).unwrap(), ",dispute,,,'=1+1");

@@ -9,9 +9,11 @@ use super::*;
 #[test]
 fn a_private_record_reaches_only_members_and_those_it_is_disclosed_to() {
     const CANARY: &str = "canary-in-a-private-record";
-    let cluster = Cluster::up_with(&words("--metadata 1 --data 3 --validators 4"));
-    let ([shop, bank], file) =
-        (["shop", "bank"].map(|name| User::new(&cluster, name)), cluster.write("invoice", CANARY.as_bytes()));
+    let cluster = Cluster::up_with(&words("--metadata 1 --data 3 --production"));
+    let ([shop, bank], file) = (
+        ["shop", "bank"].map(|name| User::sponsored(&cluster, name)),
+        cluster.write("invoice", CANARY.as_bytes()),
+    );
     let run =
         |user: &User, command: &str| cluster.run(&words(&format!("private {command} --key {}", user.key)));
     let fails = |user: &User, command: &str| user.fails(&cluster, &words(&format!("private {command}")));
@@ -67,10 +69,11 @@ fn a_private_record_reaches_only_members_and_those_it_is_disclosed_to() {
 
 #[test]
 fn a_certified_holder_pays_and_votes_once_under_a_pseudonym() {
-    let cluster = Cluster::up_with(&[&VALIDATORS_ALONE[..], &["--segment-blocks", "0"]].concat());
+    let cluster =
+        Cluster::up_with(&[&VALIDATORS_ALONE[..], &["--segment-blocks", "0", "--production"]].concat());
     let (shop, [issuer, alice, bob, session, second]) = (
         User::operator(&cluster),
-        ["issuer", "alice", "bob", "session", "second"].map(|name| User::new(&cluster, name)),
+        ["issuer", "alice", "bob", "session", "second"].map(|name| User::sponsored(&cluster, name)),
     );
     let sends = |user: &User, command: &str| user.sends(&cluster, &words(&format!("credential {command}")));
     let fails = |user: &User, command: &str| user.fails(&cluster, &words(&format!("credential {command}")));
@@ -124,9 +127,10 @@ fn a_certified_holder_pays_and_votes_once_under_a_pseudonym() {
 #[test]
 fn a_hidden_amount_is_known_only_to_its_parties_and_the_auditor() {
     const CANARY: u64 = 123_456_789;
-    let cluster = Cluster::up_with(&[&VALIDATORS_ALONE[..], &["--segment-blocks", "0"]].concat());
+    let cluster =
+        Cluster::up_with(&[&VALIDATORS_ALONE[..], &["--segment-blocks", "0", "--production"]].concat());
     let (alice, [bob, auditor]) =
-        (User::operator(&cluster), ["bob", "auditor"].map(|name| User::new(&cluster, name)));
+        (User::operator(&cluster), ["bob", "auditor"].map(|name| User::sponsored(&cluster, name)));
     let sends = |user: &User, command: &str| user.sends(&cluster, &words(&format!("hidden {command}")));
     let fails = |user: &User, command: &str| user.fails(&cluster, &words(&format!("hidden {command}")));
     let hidden = |user: &User| {

@@ -63,13 +63,19 @@ impl Execution<'_> {
             && let Some(due) = cursor.pop(state, self.block.time)
         {
             state.keep();
-            receipts.extend(self.run_one(state, due, receipts.len() as u32));
+            receipts.extend(self.run_one(state, due, priority, receipts.len() as u32));
             cursor.rewind(state);
             state.keep();
         }
     }
 
-    fn run_one(&mut self, state: &mut Overlay<'_>, due: Due, index: u32) -> Option<Receipt> {
+    fn run_one(
+        &mut self,
+        state: &mut Overlay<'_>,
+        due: Due,
+        priority: Priority,
+        index: u32,
+    ) -> Option<Receipt> {
         let runtime = self.runtime;
         let module = due.body.module;
         let height = self.block.sequence.0;
@@ -94,7 +100,12 @@ impl Execution<'_> {
                 FailedAction { body: due.body, code, height, time: self.block.time }.record(state);
             }
         } else if self.rules.has_allowances() {
-            if module != GOV_MODULE && lacks_permit(state, &self.rules, &due.sender, 0) {
+            // The sender of a system action, such as an auction, has not chosen its payees.
+            let is_sponsored = match priority {
+                Priority::System => module == GOV_MODULE || due.sender == council(),
+                Priority::User => !lacks_permit(state, &self.rules, &due.sender, 0),
+            };
+            if !is_sponsored {
                 Allowance::default().share(state, &[]);
             } else {
                 allowance::refill(state, &events, &ran.appointed);

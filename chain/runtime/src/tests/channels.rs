@@ -250,7 +250,19 @@ fn a_bridge_binds_its_asset_pauses_and_follows_a_successor() {
     );
     assert_eq!([side.send(9, claim(&mut main)), side.send(2, send(main.id, 2, 10, 999))], [1802, 0]);
     let proven = Snapshot::of(&mut side, &VALIDATORS);
-    assert_eq!(main.send(9, Act::Settle { id: 0, proof: proven.proof(&CLAIMED.key(&(peer, 0))) }.body()), 0);
+    let proof = encode(&vec![proven.proof(&CLAIMED.key(&(main.id.0.0, 0)))]);
+    assert_eq!(main.send(9, Act::Settle { id: 0, proof }.body()), 18);
+    assert_eq!(
+        main.send(
+            9,
+            Act::Settle {
+                id: 0,
+                proof: encode(&[peer, main.id.0.0].map(|id| proven.proof(&CLAIMED.key(&(id, 0)))).to_vec())
+            }
+            .body()
+        ),
+        0
+    );
     assert_eq!(
         main.send(
             9,

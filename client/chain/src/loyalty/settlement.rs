@@ -113,13 +113,26 @@ impl ChainClient {
     ///
     /// Fails if no validator responds, or the token may not see this.
     pub async fn liability(&self, merchant: &Member) -> Result<Option<Liability>, ChainError> {
+        self.open_liability("liability", merchant).await
+    }
+
+    /// Like [`Self::liability`], for any token. The movements are 0.
+    ///
+    /// # Errors
+    ///
+    /// Fails if no validator responds.
+    pub async fn cover(&self, merchant: &Member) -> Result<Option<Liability>, ChainError> {
+        self.open_liability("cover", merchant).await
+    }
+
+    async fn open_liability(&self, query: &str, merchant: &Member) -> Result<Option<Liability>, ChainError> {
         if self.protocol().await? < 4 {
             return Ok(None);
         }
         let at_ms = wmall_base::clock::now_ms();
         self.query_as(
             "settlement",
-            serde_json::json!({ "liability": { "merchant": merchant.account, "at_ms": at_ms } }),
+            serde_json::json!({ query: { "merchant": merchant.account, "at_ms": at_ms } }),
         )
         .await
     }

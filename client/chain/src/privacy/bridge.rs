@@ -151,8 +151,9 @@ impl ChainClient {
         let id = transfer.id;
         let at = Position(id.into());
         let sent = OUTBOX.key(&at);
-        let proven = if peer.link(&own).await?.bound.is_some() { BOUND_OUTBOX.key(&at) } else { sent };
-        let claim = CLAIMED.key(&(self.link(&transfer.peer).await?.own, id));
+        let link = peer.link(&own).await?;
+        let proven = if link.bound.is_some() { BOUND_OUTBOX.key(&at) } else { sent };
+        let claim = CLAIMED.key(&(link.peer, id));
         let is_settleable = |((certified, _), claimed): &ProvenEntry| {
             claimed.is_some() || certified.checkpoint.time.0 > transfer.deadline_ms
         };
@@ -170,7 +171,15 @@ impl ChainClient {
         let failed = |step: &str, why| ChainError::Refused(format!("cannot {step} transfer {id}: {why}"));
         let outcome = Some(peer.entry_for(self, key, &claim).await?).filter(is_settleable);
         let (proof, claimed) = outcome.ok_or_else(|| failed("claim", obstacle))?;
-        let code = self.act(key, Act::Settle { id, proof: encode(&proof) }.body()).await?.receipt.code;
+        let mut proof = encode(&proof);
+        if self.link(&transfer.peer).await?.own != own {
+            let mut all = Vec::new();
+            for earlier in self.lineage().await?.into_iter().rev() {
+                all.push(encode(&peer.entry_for(self, key, &CLAIMED.key(&(earlier, id))).await?.0));
+            }
+            proof = encode(&all);
+        }
+        let code = self.act(key, Act::Settle { id, proof }.body()).await?.receipt.code;
         if code != 0 && self.newest_entry(&sent).await?.1.is_some() {
             return Err(failed("settle", explain(code)));
         }
@@ -198,6 +207,9 @@ impl ChainClient {
             match self.peer(&id).await {
                 Err(ChainError::NotFound(_)) => continue,
                 found => drop(found?),
+            }
+            if id != successor && peer.link(&self.link(&id).await?.own).await?.own == successor {
+                return Ok(None);
             }
             let validators = peer.genesis().validators.iter().map(|validator| validator.key).collect();
             return Ok((id != successor).then(|| Act::Repoint { peer: id, successor, validators }.body()));

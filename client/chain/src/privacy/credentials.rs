@@ -151,10 +151,7 @@ impl ChainClient {
         let request = self.holder(&key.account(), &holder).await?.request;
         let header = header(&self.network.genesis.id().0.0, &key.account());
         let registered = self.issuer(&key.account()).await?.key;
-        let issuer = key
-            .lineage()
-            .filter_map(|key| IssuerKey::of_seed(&key.seed()).ok())
-            .find(|issuer| issuer.public() == registered);
+        let issuer = IssuerKey::of_seed(&key.seed()).ok().filter(|issuer| issuer.public() == registered);
         let issuer = issuer.ok_or_else(|| {
             ChainError::Refused(
                 "the issuer has another key; register this one with `wmall credential issuer`".into(),

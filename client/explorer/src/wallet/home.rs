@@ -34,6 +34,8 @@ pub(super) async fn page(visit: &Visit<'_>, key: &KeyFile, has_phrase: bool) -> 
         .into_iter()
         .chain([Block::Links(vec![("all_transactions", account_path(&account))])]);
     let mut more = forms(&["sign_in_to_explorer", "name_guardians", "recover_account"]);
+    // A phrase cannot hold the account and the earlier keys of a replacement key.
+    let has_phrase = has_phrase && account == wmall_ledger::AccountId::of(&key.public());
     more.extend(has_phrase.then(|| ("show_seed_phrase", "/keystore/phrase".into())));
     let address = [
         Block::text("Others send points to this address."),

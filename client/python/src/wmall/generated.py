@@ -52,6 +52,7 @@ LedgerEvent = (
 Stream = TypedDict("Stream", {"module": int, "asset": int, "idle": list[bytes], "earning": int, "index": int, "pending": int, "from_ms": int, "until_ms": int})
 Share = TypedDict("Share", {"deposited": int, "index": int, "accrued": int})
 AssetTerms = TypedDict("AssetTerms", {"symbol": str, "cap": int | None, "freezable": bool})
+FailedAction = TypedDict("FailedAction", {"body": Body, "code": int, "height": int, "time": int})
 Hold = TypedDict("Hold", {"module": int, "terms": HoldTerms, "expiry": int})
 AssetsAct_TransferFields = TypedDict("AssetsAct_TransferFields", {"asset": int, "outputs": list[tuple[str, int]]})
 AssetsAct_Transfer = TypedDict("AssetsAct_Transfer", {"transfer": AssetsAct_TransferFields})
@@ -63,21 +64,27 @@ AssetsAct_BurnFields = TypedDict("AssetsAct_BurnFields", {"asset": int, "units":
 AssetsAct_Burn = TypedDict("AssetsAct_Burn", {"burn": AssetsAct_BurnFields})
 AssetsAct_ScheduleFields = TypedDict("AssetsAct_ScheduleFields", {"asset": int, "to": str, "units": int, "at_ms": int})
 AssetsAct_Schedule = TypedDict("AssetsAct_Schedule", {"schedule": AssetsAct_ScheduleFields})
+AssetsAct_CancelFields = TypedDict("AssetsAct_CancelFields", {"transaction": str, "at_ms": int})
+AssetsAct_Cancel = TypedDict("AssetsAct_Cancel", {"cancel": AssetsAct_CancelFields})
 AssetsAct = (
     AssetsAct_Transfer
     | AssetsAct_Create
     | AssetsAct_Issue
     | AssetsAct_Burn
     | AssetsAct_Schedule
+    | AssetsAct_Cancel
 )
 AssetsAssetCreated = TypedDict("AssetsAssetCreated", {"asset": int})
 ChannelsSide_LockFields = TypedDict("ChannelsSide_LockFields", {"asset": int})
 ChannelsSide_Lock = TypedDict("ChannelsSide_Lock", {"lock": ChannelsSide_LockFields})
 ChannelsSide_VouchersFields = TypedDict("ChannelsSide_VouchersFields", {"symbol": str, "decimals": int})
 ChannelsSide_Vouchers = TypedDict("ChannelsSide_Vouchers", {"vouchers": ChannelsSide_VouchersFields})
+ChannelsSide_BoundVouchersFields = TypedDict("ChannelsSide_BoundVouchersFields", {"of": int, "symbol": str, "decimals": int})
+ChannelsSide_BoundVouchers = TypedDict("ChannelsSide_BoundVouchers", {"bound_vouchers": ChannelsSide_BoundVouchersFields})
 ChannelsSide = (
     ChannelsSide_Lock
     | ChannelsSide_Vouchers
+    | ChannelsSide_BoundVouchers
 )
 ChannelsAct_ConnectFields = TypedDict("ChannelsAct_ConnectFields", {"peer": bytes, "epoch": int, "validators": list[bytes], "side": ChannelsSide})
 ChannelsAct_Connect = TypedDict("ChannelsAct_Connect", {"connect": ChannelsAct_ConnectFields})
@@ -89,12 +96,18 @@ ChannelsAct_ClaimFields = TypedDict("ChannelsAct_ClaimFields", {"peer": bytes, "
 ChannelsAct_Claim = TypedDict("ChannelsAct_Claim", {"claim": ChannelsAct_ClaimFields})
 ChannelsAct_SettleFields = TypedDict("ChannelsAct_SettleFields", {"id": int, "proof": bytes})
 ChannelsAct_Settle = TypedDict("ChannelsAct_Settle", {"settle": ChannelsAct_SettleFields})
+ChannelsAct_PauseFields = TypedDict("ChannelsAct_PauseFields", {"peer": bytes, "paused": bool})
+ChannelsAct_Pause = TypedDict("ChannelsAct_Pause", {"pause": ChannelsAct_PauseFields})
+ChannelsAct_RepointFields = TypedDict("ChannelsAct_RepointFields", {"peer": bytes, "successor": bytes, "validators": list[bytes]})
+ChannelsAct_Repoint = TypedDict("ChannelsAct_Repoint", {"repoint": ChannelsAct_RepointFields})
 ChannelsAct = (
     ChannelsAct_Connect
     | ChannelsAct_Follow
     | ChannelsAct_Send
     | ChannelsAct_Claim
     | ChannelsAct_Settle
+    | ChannelsAct_Pause
+    | ChannelsAct_Repoint
 )
 ChannelsTransfer = TypedDict("ChannelsTransfer", {"id": int, "peer": bytes, "from": str, "to": str, "units": int, "is_return": bool, "deadline_ms": int})
 ChannelsEvent_Sent = TypedDict("ChannelsEvent_Sent", {"sent": ChannelsTransfer})
@@ -108,6 +121,7 @@ ChannelsEvent = (
     | ChannelsEvent_Refunded
 )
 ChannelsPeer = TypedDict("ChannelsPeer", {"chain": bytes, "epoch": int, "validators": list[bytes], "asset": int, "is_voucher": bool, "locked": int})
+ChannelsLink = TypedDict("ChannelsLink", {"peer": bytes, "own": bytes, "trusted": bytes, "bound": int | None, "is_paused": bool})
 CouncilReady = TypedDict("CouncilReady", {"key": bytes, "epoch": int, "address": str, "signature": bytes})
 CouncilSupport = TypedDict("CouncilSupport", {"key": bytes, "newest": int, "signature": bytes})
 CouncilAct_MembershipFields = TypedDict("CouncilAct_MembershipFields", {"keys": list[bytes], "joining": list[CouncilReady]})
@@ -247,6 +261,8 @@ GovAct_VoteFields = TypedDict("GovAct_VoteFields", {"proposal": int, "approves":
 GovAct_Vote = TypedDict("GovAct_Vote", {"vote": GovAct_VoteFields})
 GovAct_AnswerFields = TypedDict("GovAct_AnswerFields", {"roll_call": int, "connected": list[bytes]})
 GovAct_Answer = TypedDict("GovAct_Answer", {"answer": GovAct_AnswerFields})
+GovAct_CancelFields = TypedDict("GovAct_CancelFields", {"proposal": int})
+GovAct_Cancel = TypedDict("GovAct_Cancel", {"cancel": GovAct_CancelFields})
 GovAct = (
     Literal["hand_over", "retire"]
     | GovAct_Lock
@@ -257,6 +273,7 @@ GovAct = (
     | GovAct_Propose
     | GovAct_Vote
     | GovAct_Answer
+    | GovAct_Cancel
 )
 GovEvent_ProposedFields = TypedDict("GovEvent_ProposedFields", {"proposal": int})
 GovEvent_Proposed = TypedDict("GovEvent_Proposed", {"proposed": GovEvent_ProposedFields})
@@ -326,8 +343,10 @@ MallStep_RuleFields = TypedDict("MallStep_RuleFields", {"refund": int, "penalty"
 MallStep_Rule = TypedDict("MallStep_Rule", {"rule": MallStep_RuleFields})
 MallStep_RateFields = TypedDict("MallStep_RateFields", {"sku": str, "stars": int})
 MallStep_Rate = TypedDict("MallStep_Rate", {"rate": MallStep_RateFields})
+MallStep_RefundAllFields = TypedDict("MallStep_RefundAllFields", {"restock": bool})
+MallStep_RefundAll = TypedDict("MallStep_RefundAll", {"refund_all": MallStep_RefundAllFields})
 MallStep = (
-    Literal["accept", "cancel", "receive", "close"]
+    Literal["accept", "cancel", "receive", "close", "withdraw_return"]
     | MallStep_Reject
     | MallStep_Ship
     | MallStep_Return
@@ -335,6 +354,7 @@ MallStep = (
     | MallStep_Dispute
     | MallStep_Rule
     | MallStep_Rate
+    | MallStep_RefundAll
 )
 MallTarget_Keyword = TypedDict("MallTarget_Keyword", {"keyword": str})
 MallTarget = (
@@ -415,7 +435,7 @@ MembersStatus = (
     Literal["active", "suspended", "revoked"]
 )
 MembersRight = (
-    Literal["till", "finance"]
+    Literal["till", "finance", "rates"]
 )
 MembersAct_AdmitFields = TypedDict("MembersAct_AdmitFields", {"account": str, "name": str, "roles": list[MembersRole], "deposit": int})
 MembersAct_Admit = TypedDict("MembersAct_Admit", {"admit": MembersAct_AdmitFields})
@@ -425,11 +445,15 @@ MembersAct_DelegateFields = TypedDict("MembersAct_DelegateFields", {"account": s
 MembersAct_Delegate = TypedDict("MembersAct_Delegate", {"delegate": MembersAct_DelegateFields})
 MembersAct_DismissFields = TypedDict("MembersAct_DismissFields", {"account": str})
 MembersAct_Dismiss = TypedDict("MembersAct_Dismiss", {"dismiss": MembersAct_DismissFields})
+MembersAct_SponsorFields = TypedDict("MembersAct_SponsorFields", {"account": str, "units": int})
+MembersAct_Sponsor = TypedDict("MembersAct_Sponsor", {"sponsor": MembersAct_SponsorFields})
 MembersAct = (
-    MembersAct_Admit
+    Literal["leave"]
+    | MembersAct_Admit
     | MembersAct_SetStatus
     | MembersAct_Delegate
     | MembersAct_Dismiss
+    | MembersAct_Sponsor
 )
 MembersMember = TypedDict("MembersMember", {"account": str, "id": int, "name": str, "roles": list[MembersRole], "status": MembersStatus, "deposit": int})
 MembersEvent_Member = TypedDict("MembersEvent_Member", {"member": MembersMember})
@@ -495,6 +519,10 @@ PointsAct_AcceptLinkFields = TypedDict("PointsAct_AcceptLinkFields", {"merchant"
 PointsAct_AcceptLink = TypedDict("PointsAct_AcceptLink", {"accept_link": PointsAct_AcceptLinkFields})
 PointsAct_ReturnFields = TypedDict("PointsAct_ReturnFields", {"merchant": str, "units": int, "reference": str})
 PointsAct_Return = TypedDict("PointsAct_Return", {"return": PointsAct_ReturnFields})
+PointsAct_SetPendingFields = TypedDict("PointsAct_SetPendingFields", {"seconds": int})
+PointsAct_SetPending = TypedDict("PointsAct_SetPending", {"set_pending": PointsAct_SetPendingFields})
+PointsAct_RekeyFields = TypedDict("PointsAct_RekeyFields", {"fingerprint": bytes, "moves": list[tuple[bytes, bytes]]})
+PointsAct_Rekey = TypedDict("PointsAct_Rekey", {"rekey": PointsAct_RekeyFields})
 PointsAct = (
     PointsAct_Create
     | PointsAct_Record
@@ -502,6 +530,8 @@ PointsAct = (
     | PointsAct_OfferLink
     | PointsAct_AcceptLink
     | PointsAct_Return
+    | PointsAct_SetPending
+    | PointsAct_Rekey
 )
 PointsEvent_CreatedFields = TypedDict("PointsEvent_CreatedFields", {"merchant": str, "asset": int})
 PointsEvent_Created = TypedDict("PointsEvent_Created", {"created": PointsEvent_CreatedFields})
@@ -541,7 +571,18 @@ PrivateCollection = TypedDict("PrivateCollection", {"number": int, "owner": str,
 PrivatePrivateRecord = TypedDict("PrivatePrivateRecord", {"collection": str, "id": bytes, "author": str, "time_ms": int, "purged_ms": int | None})
 RecordsRecord = TypedDict("RecordsRecord", {"topic": str, "data": bytes})
 RecordsRecorded = TypedDict("RecordsRecorded", {"transaction": str})
-ReserveListing = TypedDict("ReserveListing", {"merchant": str, "asset": int, "ceiling": int, "haircut_bps": int, "points": int, "minted": int})
+RecoveryGuardians = TypedDict("RecoveryGuardians", {"accounts": list[str], "threshold": int, "delay_s": int})
+RecoveryAct_RotateFields = TypedDict("RecoveryAct_RotateFields", {"key": bytes, "reader_key": bytes, "address_key": bytes})
+RecoveryAct_Rotate = TypedDict("RecoveryAct_Rotate", {"rotate": RecoveryAct_RotateFields})
+RecoveryAct_SetGuardians = TypedDict("RecoveryAct_SetGuardians", {"set_guardians": RecoveryGuardians})
+RecoveryAct_RecoverFields = TypedDict("RecoveryAct_RecoverFields", {"account": str, "key": bytes})
+RecoveryAct_Recover = TypedDict("RecoveryAct_Recover", {"recover": RecoveryAct_RecoverFields})
+RecoveryAct = (
+    Literal["object"]
+    | RecoveryAct_Rotate
+    | RecoveryAct_SetGuardians
+    | RecoveryAct_Recover
+)
 ReserveAct_OpenFields = TypedDict("ReserveAct_OpenFields", {"symbol": str})
 ReserveAct_Open = TypedDict("ReserveAct_Open", {"open": ReserveAct_OpenFields})
 ReserveAct_ListFields = TypedDict("ReserveAct_ListFields", {"merchant": str, "ceiling": int, "haircut_bps": int})
@@ -558,6 +599,14 @@ ReserveAct_MintFields = TypedDict("ReserveAct_MintFields", {"merchant": str, "un
 ReserveAct_Mint = TypedDict("ReserveAct_Mint", {"mint": ReserveAct_MintFields})
 ReserveAct_RedeemFields = TypedDict("ReserveAct_RedeemFields", {"merchant": str, "units": int, "limit": int, "reference": str})
 ReserveAct_Redeem = TypedDict("ReserveAct_Redeem", {"redeem": ReserveAct_RedeemFields})
+ReserveAct_CorrectFields = TypedDict("ReserveAct_CorrectFields", {"gateway": str, "reference": str, "units": int})
+ReserveAct_Correct = TypedDict("ReserveAct_Correct", {"correct": ReserveAct_CorrectFields})
+ReserveAct_MoveFields = TypedDict("ReserveAct_MoveFields", {"from": str, "to": str, "units": int})
+ReserveAct_Move = TypedDict("ReserveAct_Move", {"move": ReserveAct_MoveFields})
+ReserveAct_LiquidateFields = TypedDict("ReserveAct_LiquidateFields", {"merchant": str})
+ReserveAct_Liquidate = TypedDict("ReserveAct_Liquidate", {"liquidate": ReserveAct_LiquidateFields})
+ReserveAct_WriteOffFields = TypedDict("ReserveAct_WriteOffFields", {"merchant": str, "units": int, "reference": str})
+ReserveAct_WriteOff = TypedDict("ReserveAct_WriteOff", {"write_off": ReserveAct_WriteOffFields})
 ReserveAct = (
     ReserveAct_Open
     | ReserveAct_List
@@ -567,8 +616,13 @@ ReserveAct = (
     | ReserveAct_Decline
     | ReserveAct_Mint
     | ReserveAct_Redeem
+    | ReserveAct_Correct
+    | ReserveAct_Move
+    | ReserveAct_Liquidate
+    | ReserveAct_WriteOff
 )
 ReserveGateway = TypedDict("ReserveGateway", {"account": str, "id": int, "attested": int, "pending": int, "day": int, "today": int})
+ReserveListing = TypedDict("ReserveListing", {"merchant": str, "asset": int, "ceiling": int, "haircut_bps": int, "points": int, "minted": int})
 RewardsBudget = TypedDict("RewardsBudget", {"trade": int, "storage": int})
 RewardsAttestors = TypedDict("RewardsAttestors", {"accounts": list[str], "threshold": int})
 RewardsRegistration = TypedDict("RewardsRegistration", {"disk": bytes, "account": str, "signed_ms": int, "signature": bytes})
@@ -591,6 +645,7 @@ RewardsAct = (
 RewardsPeriod = TypedDict("RewardsPeriod", {"number": int, "from_ms": int, "until_ms": int, "fees": int, "trade_reward": int, "storage_reward": int, "is_unattested": bool})
 RewardsEarnings = TypedDict("RewardsEarnings", {"claimable": int, "fees": int, "period": int, "community": str | None})
 RewardsNodeReward = TypedDict("RewardsNodeReward", {"figures": RewardsNodeFigures, "account": str | None, "reward": int})
+SettlementLiability = TypedDict("SettlementLiability", {"opening": int, "awarded": int, "bought": int, "redeemed": int, "sold": int, "reversed": int, "burnt": int, "closing": int, "pending": int, "value": int, "cover": int, "pending_s": int, "claim_until_ms": int | None})
 SettlementAct_DepositFields = TypedDict("SettlementAct_DepositFields", {"merchant": str, "units": int, "reference": str})
 SettlementAct_Deposit = TypedDict("SettlementAct_Deposit", {"deposit": SettlementAct_DepositFields})
 SettlementAct_WithdrawFields = TypedDict("SettlementAct_WithdrawFields", {"merchant": str, "units": int, "reference": str})
@@ -656,6 +711,7 @@ Action_Channels = TypedDict("Action_Channels", {"channels": ChannelsAct})
 Action_Private = TypedDict("Action_Private", {"private": PrivateAct})
 Action_Credentials = TypedDict("Action_Credentials", {"credentials": CredentialsAct})
 Action_Shielded = TypedDict("Action_Shielded", {"shielded": ShieldedAct})
+Action_Recovery = TypedDict("Action_Recovery", {"recovery": RecoveryAct})
 Action = (
     Action_Assets
     | Action_Records
@@ -678,6 +734,7 @@ Action = (
     | Action_Private
     | Action_Credentials
     | Action_Shielded
+    | Action_Recovery
 )
 DecodedEvent_Ledger = TypedDict("DecodedEvent_Ledger", {"ledger": LedgerEvent})
 DecodedEvent_Assets = TypedDict("DecodedEvent_Assets", {"assets": AssetsAssetCreated})
@@ -754,6 +811,7 @@ LAYOUTS: dict[str, list[Any]] = {
     "Stream": ["struct", {"module": "u16", "asset": "u32", "idle": ["list", ["fixed", 16]], "earning": "u64", "index": "u128", "pending": "u64", "from_ms": "u64", "until_ms": "u64"}],
     "Share": ["struct", {"deposited": "u64", "index": "u128", "accrued": "u128"}],
     "AssetTerms": ["struct", {"symbol": "string", "cap": ["option", "u64"], "freezable": "bool"}],
+    "FailedAction": ["struct", {"body": "Body", "code": "u16", "height": "u64", "time": "u64"}],
     "Hold": ["struct", {"module": "u16", "terms": "HoldTerms", "expiry": "u128"}],
     "AssetsAct": ["enum", {
         "transfer": ["struct", {"asset": "u32", "outputs": ["list", ["tuple", ["account", "u64"]]]}],
@@ -761,11 +819,13 @@ LAYOUTS: dict[str, list[Any]] = {
         "issue": ["struct", {"asset": "u32", "to": "account", "units": "u64"}],
         "burn": ["struct", {"asset": "u32", "units": "u64"}],
         "schedule": ["struct", {"asset": "u32", "to": "account", "units": "u64", "at_ms": "u64"}],
+        "cancel": ["struct", {"transaction": "id", "at_ms": "u64"}],
     }],
     "AssetsAssetCreated": ["struct", {"asset": "u32"}],
     "ChannelsSide": ["enum", {
         "lock": ["struct", {"asset": "u32"}],
         "vouchers": ["struct", {"symbol": "string", "decimals": "u8"}],
+        "bound_vouchers": ["struct", {"of": "u32", "symbol": "string", "decimals": "u8"}],
     }],
     "ChannelsAct": ["enum", {
         "connect": ["struct", {"peer": ["fixed", 32], "epoch": "u64", "validators": ["list", ["fixed", 32]], "side": "ChannelsSide"}],
@@ -773,6 +833,8 @@ LAYOUTS: dict[str, list[Any]] = {
         "send": ["struct", {"peer": ["fixed", 32], "to": "account", "units": "u64", "timeout_ms": "u64", "reference": "string"}],
         "claim": ["struct", {"peer": ["fixed", 32], "id": "u64", "proof": "bytes"}],
         "settle": ["struct", {"id": "u64", "proof": "bytes"}],
+        "pause": ["struct", {"peer": ["fixed", 32], "paused": "bool"}],
+        "repoint": ["struct", {"peer": ["fixed", 32], "successor": ["fixed", 32], "validators": ["list", ["fixed", 32]]}],
     }],
     "ChannelsTransfer": ["struct", {"id": "u64", "peer": ["fixed", 32], "from": "account", "to": "account", "units": "u64", "is_return": "bool", "deadline_ms": "u64"}],
     "ChannelsEvent": ["enum", {
@@ -782,6 +844,7 @@ LAYOUTS: dict[str, list[Any]] = {
         "refunded": "ChannelsTransfer",
     }],
     "ChannelsPeer": ["struct", {"chain": ["fixed", 32], "epoch": "u64", "validators": ["list", ["fixed", 32]], "asset": "u32", "is_voucher": "bool", "locked": "u64"}],
+    "ChannelsLink": ["struct", {"peer": ["fixed", 32], "own": ["fixed", 32], "trusted": ["fixed", 32], "bound": ["option", "u32"], "is_paused": "bool"}],
     "CouncilReady": ["struct", {"key": ["fixed", 32], "epoch": "u64", "address": "string", "signature": ["fixed", 64]}],
     "CouncilSupport": ["struct", {"key": ["fixed", 32], "newest": "u16", "signature": ["fixed", 64]}],
     "CouncilAct": ["enum", {
@@ -880,6 +943,7 @@ LAYOUTS: dict[str, list[Any]] = {
         "propose": "GovMotion",
         "vote": ["struct", {"proposal": "u64", "approves": "bool"}],
         "answer": ["struct", {"roll_call": "u64", "connected": ["list", ["fixed", 32]]}],
+        "cancel": ["struct", {"proposal": "u64"}],
     }],
     "GovEvent": ["enum", {
         "proposed": ["struct", {"proposal": "u64"}],
@@ -932,6 +996,8 @@ LAYOUTS: dict[str, list[Any]] = {
         "rule": ["struct", {"refund": "u64", "penalty": "u64", "reason": "string"}],
         "close": "unit",
         "rate": ["struct", {"sku": "string", "stars": "u8"}],
+        "refund_all": ["struct", {"restock": "bool"}],
+        "withdraw_return": "unit",
     }],
     "MallTarget": ["enum", {
         "banner": "unit",
@@ -1008,12 +1074,15 @@ LAYOUTS: dict[str, list[Any]] = {
     "MembersRight": ["enum", {
         "till": "unit",
         "finance": "unit",
+        "rates": "unit",
     }],
     "MembersAct": ["enum", {
         "admit": ["struct", {"account": "account", "name": "string", "roles": ["list", "MembersRole"], "deposit": "u64"}],
         "set_status": ["struct", {"account": "account", "status": "MembersStatus"}],
         "delegate": ["struct", {"account": "account", "right": "MembersRight", "daily_limit": "u64"}],
         "dismiss": ["struct", {"account": "account"}],
+        "sponsor": ["struct", {"account": "account", "units": "u32"}],
+        "leave": "unit",
     }],
     "MembersMember": ["struct", {"account": "account", "id": "u32", "name": "string", "roles": ["list", "MembersRole"], "status": "MembersStatus", "deposit": "u64"}],
     "MembersEvent": ["enum", {
@@ -1050,6 +1119,8 @@ LAYOUTS: dict[str, list[Any]] = {
         "offer_link": ["struct", {"merchant": "account", "member": ["fixed", 16], "account": "account"}],
         "accept_link": ["struct", {"merchant": "account"}],
         "return": ["struct", {"merchant": "account", "units": "u64", "reference": "string"}],
+        "set_pending": ["struct", {"seconds": "u32"}],
+        "rekey": ["struct", {"fingerprint": ["fixed", 32], "moves": ["list", ["tuple", [["fixed", 16], ["fixed", 16]]]]}],
     }],
     "PointsEvent": ["enum", {
         "created": ["struct", {"merchant": "account", "asset": "u32"}],
@@ -1071,7 +1142,13 @@ LAYOUTS: dict[str, list[Any]] = {
     "PrivatePrivateRecord": ["struct", {"collection": "string", "id": ["fixed", 32], "author": "account", "time_ms": "u64", "purged_ms": ["option", "u64"]}],
     "RecordsRecord": ["struct", {"topic": "string", "data": "bytes"}],
     "RecordsRecorded": ["struct", {"transaction": "id"}],
-    "ReserveListing": ["struct", {"merchant": "account", "asset": "u32", "ceiling": "u64", "haircut_bps": "u16", "points": "u64", "minted": "u64"}],
+    "RecoveryGuardians": ["struct", {"accounts": ["list", "account"], "threshold": "u8", "delay_s": "u32"}],
+    "RecoveryAct": ["enum", {
+        "rotate": ["struct", {"key": ["fixed", 32], "reader_key": ["fixed", 32], "address_key": ["fixed", 32]}],
+        "set_guardians": "RecoveryGuardians",
+        "recover": ["struct", {"account": "account", "key": ["fixed", 32]}],
+        "object": "unit",
+    }],
     "ReserveAct": ["enum", {
         "open": ["struct", {"symbol": "string"}],
         "list": ["struct", {"merchant": "account", "ceiling": "u64", "haircut_bps": "u16"}],
@@ -1081,8 +1158,13 @@ LAYOUTS: dict[str, list[Any]] = {
         "decline": ["struct", {"withdrawal": "u64"}],
         "mint": ["struct", {"merchant": "account", "units": "u64", "limit": "u64", "reference": "string"}],
         "redeem": ["struct", {"merchant": "account", "units": "u64", "limit": "u64", "reference": "string"}],
+        "correct": ["struct", {"gateway": "account", "reference": "string", "units": "u64"}],
+        "move": ["struct", {"from": "account", "to": "account", "units": "u64"}],
+        "liquidate": ["struct", {"merchant": "account"}],
+        "write_off": ["struct", {"merchant": "account", "units": "u64", "reference": "string"}],
     }],
     "ReserveGateway": ["struct", {"account": "account", "id": "u32", "attested": "u64", "pending": "u64", "day": "u64", "today": "u64"}],
+    "ReserveListing": ["struct", {"merchant": "account", "asset": "u32", "ceiling": "u64", "haircut_bps": "u16", "points": "u64", "minted": "u64"}],
     "RewardsBudget": ["struct", {"trade": "u64", "storage": "u64"}],
     "RewardsAttestors": ["struct", {"accounts": ["list", "account"], "threshold": "u8"}],
     "RewardsRegistration": ["struct", {"disk": ["fixed", 32], "account": "account", "signed_ms": "u64", "signature": ["fixed", 64]}],
@@ -1098,6 +1180,7 @@ LAYOUTS: dict[str, list[Any]] = {
     "RewardsPeriod": ["struct", {"number": "u32", "from_ms": "u64", "until_ms": "u64", "fees": "u64", "trade_reward": "u64", "storage_reward": "u64", "is_unattested": "bool"}],
     "RewardsEarnings": ["struct", {"claimable": "u64", "fees": "u64", "period": "u32", "community": ["option", "account"]}],
     "RewardsNodeReward": ["struct", {"figures": "RewardsNodeFigures", "account": ["option", "account"], "reward": "u64"}],
+    "SettlementLiability": ["struct", {"opening": "u64", "awarded": "u64", "bought": "u64", "redeemed": "u64", "sold": "u64", "reversed": "u64", "burnt": "u64", "closing": "u64", "pending": "u64", "value": "u64", "cover": "u64", "pending_s": "u32", "claim_until_ms": ["option", "u64"]}],
     "SettlementAct": ["enum", {
         "deposit": ["struct", {"merchant": "account", "units": "u64", "reference": "string"}],
         "withdraw": ["struct", {"merchant": "account", "units": "u64", "reference": "string"}],
@@ -1162,6 +1245,7 @@ MODULES: dict[str, tuple[int, Any, Any]] = {
     "private": (19, "PrivateAct", "unit"),
     "credentials": (20, "CredentialsAct", "CredentialsEvent"),
     "shielded": (21, "ShieldedAct", "unit"),
+    "recovery": (22, "RecoveryAct", "unit"),
 }
 
 # The module and name of each table, and the layouts of its keys and values.
@@ -1171,11 +1255,16 @@ TABLES: dict[str, tuple[int, str, Any, Any]] = {
     "ledger.asset-terms": (0, "asset-terms", "u32", "AssetTerms"),
     "ledger.symbols": (0, "symbols", "string", "u32"),
     "ledger.frozen": (0, "frozen", ["tuple", ["u32", ["fixed", 16]]], "unit"),
+    "ledger.failed-actions": (0, "failed-actions", "unit", ["list", "FailedAction"]),
     "ledger.holds": (0, "holds", "position", "Hold"),
     "ledger.permits": (0, "permits", "account", "unit"),
+    "ledger.predecessors": (0, "predecessors", "unit", ["list", ["fixed", 32]]),
+    "ledger.suspended": (0, "suspended", "unit", ["list", "account"]),
     "channels.peers": (18, "peers", ["fixed", 32], "ChannelsPeer"),
     "channels.outbox": (18, "outbox", "position", "ChannelsTransfer"),
     "channels.claimed": (18, "claimed", ["tuple", [["fixed", 32], "u64"]], "unit"),
+    "channels.links": (18, "links", ["fixed", 32], "ChannelsLink"),
+    "channels.bound-outbox": (18, "bound-outbox", "position", ["tuple", ["ChannelsTransfer", "u32"]]),
     "credentials.issuers": (20, "issuers", "account", "CredentialsIssuer"),
     "credentials.holders": (20, "holders", "position", "CredentialsHolder"),
     "credentials.purposes": (20, "purposes", "CredentialsPurposeId", "CredentialsPurpose"),
@@ -1190,6 +1279,7 @@ TABLES: dict[str, tuple[int, str, Any, Any]] = {
     "gov.locks": (16, "locks", "account", "GovLock"),
     "gov.voters": (16, "voters", "account", "GovVoter"),
     "gov.proposals": (16, "proposals", "position", "GovProposal"),
+    "gov.failures": (16, "failures", "position", "u16"),
     "gov.roll-call": (16, "roll-call", "unit", "GovRollCall"),
     "gov.presence": (16, "presence", "unit", ["list", "GovPresence"]),
     "mall.orders": (17, "orders", "position", "MallOrder"),
@@ -1207,11 +1297,12 @@ TABLES: dict[str, tuple[int, str, Any, Any]] = {
     "points.merchants": (9, "merchants", "position", "account"),
     "points.cards": (9, "cards", "position", "PointsCard"),
     "points.entries": (9, "entries", ["tuple", ["account", "string"]], "PointsRecorded"),
+    "points.pending-units": (9, "pending-units", "position", "u64"),
     "private.readers": (19, "readers", "account", ["fixed", 32]),
     "private.collections": (19, "collections", "string", "PrivateCollection"),
     "private.records": (19, "records", "position", "PrivatePrivateRecord"),
-    "reserve.basket": (10, "basket", "position", "ReserveListing"),
     "reserve.gateways": (10, "gateways", "position", "ReserveGateway"),
+    "reserve.basket": (10, "basket", "position", "ReserveListing"),
     "rewards.budget": (14, "budget", "unit", "RewardsBudget"),
     "rewards.open-period": (14, "open-period", "unit", "RewardsPeriod"),
     "rewards.periods": (14, "periods", "position", "RewardsPeriod"),
@@ -1219,6 +1310,7 @@ TABLES: dict[str, tuple[int, str, Any, Any]] = {
     "rewards.attestors": (14, "attestors", "unit", "RewardsAttestors"),
     "rewards.payouts": (14, "payouts", ["fixed", 32], ["tuple", ["account", "u64"]]),
     "rewards.node-rewards": (14, "node-rewards", "position", ["list", "RewardsNodeReward"]),
+    "settlement.liabilities": (12, "liabilities", "position", "SettlementLiability"),
     "settlement.deposits": (12, "deposits", "position", "SettlementDeposit"),
     "settlement.statements": (12, "statements", "position", "SettlementStatement"),
     "shielded.pools": (21, "pools", "position", "ShieldedPool"),
@@ -1236,11 +1328,13 @@ RESULT_CODES: dict[int, tuple[str, str]] = {
     4: ("no_effect", "the id is reserved, and cannot be an account"),
     5: ("no_effect", "the asset's issuer has frozen the paying account"),
     6: ("no_effect", "the supply would exceed the asset's cap"),
-    7: ("no_effect", "on this chain, adding accounts, assets or records needs a fee, a permitted sponsor, or the council's permission (`wmall chain council permit`)"),
+    7: ("no_effect", "on this chain, a new account needs an allowance; assets and records need a fee, a permitted sponsor, or the council's permission (`wmall chain council permit`)"),
     8: ("no_effect", "there is no such hold; it may have been captured or voided, or have expired"),
     9: ("no_effect", "a symbol has 2 to 12 capital letters and digits, and starts with a letter"),
     10: ("no_effect", "another asset has this symbol"),
     11: ("no_effect", "the proof is invalid, or was made for another transaction"),
+    12: ("no_effect", "the account's allowance on this chain is too low for this transaction"),
+    13: ("no_effect", "the account is frozen, because the council has suspended its member"),
     16: ("no_effect", "the chain has no such module"),
     17: ("no_effect", "the payload is malformed"),
     18: ("no_effect", "a value is zero, empty or out of range"),
@@ -1255,16 +1349,19 @@ RESULT_CODES: dict[int, tuple[str, str]] = {
     27: ("no_effect", "another change of the validators is pending until the next epoch"),
     28: ("no_effect", "the evidence is invalid or too old"),
     29: ("no_effect", "a validator rejoined less than ten minutes ago"),
+    100: ("no_effect", "the sender has no such transfer; it is paid or cancelled, or was scheduled before protocol 4"),
+    101: ("no_effect", "POINT is backed by money, so only the reserve burns it"),
     400: ("no_effect", "not every validator has announced the next protocol version"),
     600: ("no_effect", "the asset was not created with the option to freeze accounts"),
     601: ("no_effect", "the asset already has a symbol, which cannot be changed"),
     700: ("reference_used", "the sender has already used this reference for a different payment"),
     701: ("no_effect", "only the hold's payee may do this"),
-    800: ("no_effect", "the account is not a member; staff must name their merchant"),
+    800: ("no_effect", "the account is not a member"),
     801: ("no_effect", "the member does not have the role that this action needs"),
     802: ("no_effect", "the council has suspended or revoked the member"),
     803: ("no_effect", "only the merchant, or its staff with the necessary right, may do this"),
     804: ("daily_limit", "this exceeds the staff key's daily limit; the merchant can raise it"),
+    805: ("no_effect", "this exceeds the sponsor's daily quota (members.sponsor_quota)"),
     900: ("no_effect", "the merchant has not created its points"),
     901: ("no_effect", "the merchant already has its points"),
     902: ("reference_used", "the merchant has used this reference for a different entry"),
@@ -1281,6 +1378,9 @@ RESULT_CODES: dict[int, tuple[str, str]] = {
     1006: ("no_effect", "this would mint more POINT against these points than their ceiling allows"),
     1007: ("no_effect", "these points in the basket are worth less than the POINT minted against them"),
     1008: ("no_effect", "the basket has too few of these points"),
+    1009: ("no_effect", "the gateway has no attestation with this reference since protocol 4"),
+    1010: ("no_effect", "only its recipient, the council and for a limited time its gateway can correct an attestation"),
+    1011: ("no_effect", "the merchant is neither revoked nor overdue with its deposit"),
     1100: ("no_effect", "the merchant has not posted a rate"),
     1101: ("stale_rate", "the merchant's rate has expired; the merchant must post it again"),
     1102: ("no_effect", "the rate would change too much within a day (exchange.max_change_bps, by default 20%)"),
@@ -1305,9 +1405,9 @@ RESULT_CODES: dict[int, tuple[str, str]] = {
     1403: ("no_effect", "a disk's signature is invalid, dated in the future, or older than its last registration"),
     1500: ("no_effect", "only WMALL and merchants' points are traded on the market"),
     1501: ("no_effect", "an account has at most 16 open orders, and a market maker 128"),
-    1502: ("no_effect", "this side of the book is full; an order must be better and as large as one in it, and outlast the next auction"),
+    1502: ("no_effect", "this side of the book is full; an order must beat the worst one in it, and outlast the next auction"),
     1503: ("no_effect", "the sender has no such open order; it may have traded, expired or been displaced"),
-    1504: ("no_effect", "the treasury has made no offer, or WMALL has not traded for a day"),
+    1504: ("no_effect", "the treasury has made no offer, or WMALL has traded too little for a day"),
     1505: ("no_effect", "this exceeds the treasury's daily limit or its funds"),
     1506: ("no_effect", "the other party must sign a swap, and it cannot have a sponsor"),
     1507: ("no_effect", "the order has displaced another one, so it cannot be cancelled before the next auction"),
@@ -1324,13 +1424,15 @@ RESULT_CODES: dict[int, tuple[str, str]] = {
     1610: ("no_effect", "too many proposals are in their vote: 4 of this proposer, or 64 in all"),
     1611: ("no_effect", "there is no such proposal, or its vote has ended"),
     1612: ("no_effect", "only the seats vote on a protocol matter, with the member's or the validator's key"),
+    1613: ("no_effect", "the seats have cancelled the proposal"),
+    1614: ("no_effect", "the proposal has not passed, or is no longer waiting for its execution"),
     1700: ("no_effect", "the merchant has not opened a shop"),
     1701: ("no_effect", "the shop is closed, or its stake is too low"),
     1702: ("no_effect", "the shop does not sell this product or variant"),
     1703: ("out_of_stock", "too few units are in stock"),
     1704: ("no_effect", "the order exceeds a variant's limit per buyer"),
     1705: ("terms_changed", "the price is higher, or the return period shorter, than the transaction allows"),
-    1706: ("no_effect", "there is no order with this number"),
+    1706: ("no_effect", "there is no order with this number, or it was pruned (mall.retention_s)"),
     1707: ("no_effect", "the sender may not take this step for this order"),
     1708: ("wrong_state", "the order's state does not allow this step, or its deadline has passed"),
     1709: ("no_effect", "the order does not have these units, or their return period has ended"),
@@ -1345,6 +1447,8 @@ RESULT_CODES: dict[int, tuple[str, str]] = {
     1803: ("no_effect", "the transfer's deadline has passed, so it can only be refunded"),
     1804: ("no_effect", "the transfer can still be claimed"),
     1805: ("no_effect", "the other chain would take more than is locked for it"),
+    1806: ("no_effect", "the council has paused the bridge"),
+    1807: ("no_effect", "the other chain has locked another asset than the vouchers stand for"),
     1900: ("no_effect", "the account has no reader key"),
     1901: ("no_effect", "there is no such collection or record"),
     1902: ("no_effect", "only a member can add a record, its author or the owner purge it, and the owner choose members"),
@@ -1361,6 +1465,8 @@ RESULT_CODES: dict[int, tuple[str, str]] = {
     2102: ("no_effect", "the inputs and the outputs do not add up"),
     2103: ("no_effect", "the asset's auditor must sign too"),
     2104: ("no_effect", "the pool holds less than would be taken out"),
+    2200: ("no_effect", "only a guardian may ask for a new key, and for a suspended member only the council"),
+    2201: ("no_effect", "nobody has asked to replace this account's key"),
 }
 
 # The name and the hint of each result code.
@@ -1371,14 +1477,16 @@ RESULT_NAMES: dict[int, tuple[str, str]] = {
     4: ("reserved_account", "check the recipient's address"),
     5: ("frozen", "ask the asset's issuer to lift the freeze"),
     6: ("above_cap", "issue less; `wmall asset show` shows the supply and the cap"),
-    7: ("not_permitted", "add a sponsor that has a permit, or ask the council for one"),
+    7: ("not_permitted", "ask a merchant for `wmall chain allowance grant`, or the council for a permit"),
     8: ("unknown_hold", "check the hold's number"),
     9: ("bad_symbol", "choose another symbol"),
     10: ("symbol_taken", "choose another symbol"),
     11: ("bad_proof", "create the transaction again, and do not change it afterwards"),
+    12: ("no_allowance", "ask a merchant for `wmall chain allowance grant`; redeeming and cashing out still work"),
+    13: ("suspended", "ask the council to resume the member, or to replace its key"),
     16: ("unknown_module", "check the chain's protocol version with `wmall chain status`"),
     17: ("malformed", "encode the action with an SDK that matches the chain's protocol"),
-    18: ("out_of_bounds", "correct the value; docs/limits.md has the limits"),
+    18: ("out_of_bounds", "change the value that the cause names, and send it again"),
     19: ("unknown_asset", "`wmall asset ls` lists the assets"),
     20: ("insufficient_balance", "lower the amount, or add funds; `wmall chain account` shows the balances"),
     21: ("overflow", "lower the amount"),
@@ -1390,16 +1498,19 @@ RESULT_NAMES: dict[int, tuple[str, str]] = {
     27: ("change_due", "try again once the next epoch has started"),
     28: ("bad_evidence", "submit evidence from a recent epoch of this chain"),
     29: ("too_soon", "try again in ten minutes"),
+    100: ("not_scheduled", "check the transaction's id, and sign with its sender's key"),
+    101: ("backed_asset", "`wmall reserve withdraw` pays it out as money"),
     400: ("unsupported_protocol", "upgrade the validators; `wmall chain status` shows their releases"),
     600: ("not_freezable", "create a new asset with `wmall asset create --freezable`"),
     601: ("has_symbol", "use the symbol that `wmall asset show` prints"),
     700: ("reference_used", "`wmall chain reference` shows its first use; choose another reference"),
     701: ("not_payee", "sign with the payee's key, or wait until the hold expires"),
-    800: ("not_member", "`wmall member ls` lists the members"),
+    800: ("not_member", "`wmall member ls` lists the members; where a command has --merchant, staff must give it"),
     801: ("wrong_role", "ask the council to admit the member with that role (`wmall member admit`)"),
     802: ("member_not_active", "ask the council to reinstate the member"),
     803: ("no_right", "sign with the merchant's key; `wmall member staff ls` shows the staff's rights"),
     804: ("daily_limit", "`wmall member staff ls` shows the limit and today's use"),
+    805: ("sponsor_quota", "grant less, or wait for the next UTC day"),
     900: ("no_points", "the merchant runs `wmall points create`"),
     901: ("has_points", "`wmall points show` shows them"),
     902: ("entry_conflict", "`wmall chain reference` shows its first use; choose another reference"),
@@ -1414,8 +1525,11 @@ RESULT_NAMES: dict[int, tuple[str, str]] = {
     1004: ("unknown_withdrawal", "`wmall reserve withdrawals` lists the open withdrawals"),
     1005: ("not_in_basket", "the council lists them with `wmall reserve list`"),
     1006: ("above_ceiling", "mint less; `wmall reserve show` shows the ceiling"),
-    1007: ("underbacked", "wait until their rate recovers; `wmall reserve show` shows their value"),
+    1007: ("underbacked", "wait until their rate or the merchant's deposit recovers; `wmall reserve show` shows their value"),
     1008: ("too_few_in_basket", "redeem fewer points; `wmall reserve show` shows the basket"),
+    1009: ("unknown_attestation", "check the reference with `wmall chain reference`"),
+    1010: ("cannot_correct", "ask the council for `wmall reserve overrule`"),
+    1011: ("not_in_default", "`wmall points show` shows the merchant's standing"),
     1100: ("no_rate", "the merchant runs `wmall exchange rate`"),
     1101: ("stale_rate", "`wmall points show` shows the merchant's rate and deposit"),
     1102: ("steep_rate_change", "change the rate in smaller steps, over several days"),
@@ -1440,7 +1554,7 @@ RESULT_NAMES: dict[int, tuple[str, str]] = {
     1403: ("bad_registration", "correct the node's clock, and register the disk again"),
     1500: ("not_traded", "choose another asset, or use `wmall market swap`"),
     1501: ("too_many_orders", "cancel one first"),
-    1502: ("book_full", "improve the price, the amount or the validity; `wmall market book` shows the book"),
+    1502: ("book_full", "improve the price or the validity; `wmall market book` shows the book"),
     1503: ("unknown_market_order", "`wmall market orders` lists the open orders"),
     1504: ("no_offer", "place an order on the market instead"),
     1505: ("offer_exhausted", "`wmall market treasury` shows what is left today"),
@@ -1459,9 +1573,11 @@ RESULT_NAMES: dict[int, tuple[str, str]] = {
     1610: ("too_many_proposals", "wait until a vote ends"),
     1611: ("proposal_not_open", "`wmall gov proposals` lists the proposals"),
     1612: ("no_seat", "sign with the key of a member that has a seat"),
+    1613: ("proposal_cancelled", "propose it again"),
+    1614: ("not_cancellable", "`wmall gov proposals` shows its stage"),
     1700: ("no_shop", "the merchant runs `wmall mall open`"),
     1701: ("shop_closed", "the merchant can run `wmall mall open`"),
-    1702: ("not_for_sale", "`wmall mall product` lists a product's SKUs"),
+    1702: ("not_for_sale", "`wmall mall product` lists a product's SKUs; a merchant adds them with `wmall mall open` and `import`"),
     1703: ("out_of_stock", "`wmall mall product` shows the current stock and prices"),
     1704: ("buyer_limit", "order fewer units"),
     1705: ("terms_changed", "`wmall mall product` shows the current stock and prices"),
@@ -1480,6 +1596,8 @@ RESULT_NAMES: dict[int, tuple[str, str]] = {
     1803: ("transfer_expired", "`wmall bridge relay` refunds the transfer"),
     1804: ("transfer_open", "run `wmall bridge relay`, or wait for the deadline"),
     1805: ("not_covered", "report this to both councils, because the other chain has issued too many vouchers"),
+    1806: ("bridge_paused", "wait until the council runs `wmall bridge resume`"),
+    1807: ("other_asset", "let the transfer expire, and have one council run `wmall bridge connect` again"),
     1900: ("no_reader_key", "it must run `wmall private register` first"),
     1901: ("unknown_record", "check the collection's name and the record's id"),
     1902: ("not_allowed", "sign with a key that has this right"),
@@ -1496,4 +1614,6 @@ RESULT_NAMES: dict[int, tuple[str, str]] = {
     2102: ("unbalanced", "build the payment with the SDK or `wmall hidden`"),
     2103: ("needs_auditor", "write a draft, which the auditor signs with `wmall hidden audit --sign`"),
     2104: ("pool_empty", "report this to the asset's issuer"),
+    2200: ("not_guardian", "sign with a guardian's key, or ask the council for `wmall chain recovery decide`"),
+    2201: ("no_key_request", "`wmall chain recovery show` lists the requests"),
 }

@@ -130,7 +130,7 @@ pub enum Step {
     Rate { sku: String, stars: u8 },
     /// The shop refunds everything that the buyer has kept, in any open state. `restock` applies to shipped goods.
     RefundAll { restock: bool },
-    /// The buyer keeps the goods of a return that is announced or disputed.
+    /// The buyer keeps the goods of a return that is announced, and not yet disputed.
     WithdrawReturn,
 }
 

@@ -37,7 +37,7 @@ impl Step {
             | (Self::Ship { .. }, Accepted)
             | (Self::Refund { .. } | Self::Dispute { .. }, Returning) => Some(Party::Merchant),
             (Self::Cancel, Placed)
-            | (Self::WithdrawReturn, Returning | Disputed)
+            | (Self::WithdrawReturn, Returning)
             | (Self::Receive, Shipped)
             | (Self::Return { .. }, Received)
             | (Self::Dispute { .. }, Shipped | Received)
@@ -210,9 +210,7 @@ pub(super) fn take(context: &mut Context<'_, '_>, order: u64, step: Step) -> Out
             escrow.announce_return(lines)?;
             escrow.wait(Returning, &REFUND, note);
         }
-        Step::WithdrawReturn if !has_return => {
-            return Err(escrow.context.reject(Error::WrongState.into(), "the order has no open return"));
-        }
+
         Step::WithdrawReturn => {
             escrow.lines.iter_mut().for_each(|line| line.returning = 0);
             escrow.receive();
@@ -252,6 +250,10 @@ pub(super) fn expire(context: &mut Context<'_, '_>, order: u64) -> Outcome {
     match escrow.order.state {
         Placed | Accepted => escrow.abandon(OrderState::Expired, String::new())?,
         Shipped => escrow.receive(),
+        // A frozen shop could not object, so an arbiter gets the chance.
+        Returning if escrow.context.is_suspended(&escrow.order.merchant) => {
+            escrow.wait(Disputed, &ARBITRATION, "the shop is suspended".into())
+        }
         Returning => escrow.complete_return()?,
         // Without a ruling, the party that raised the dispute loses it.
         Disputed if escrow.lines.iter().any(|line| line.returning > 0) => escrow.complete_return()?,

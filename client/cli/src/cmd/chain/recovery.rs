@@ -95,6 +95,11 @@ pub(super) async fn rotate(context: &Context, out: &Path, args: &ExecuteArgs) ->
         "the new key is in {}; back it up, and keep the old one until the change is final",
         out.display()
     ));
+    if !chain.protection(&old.account()).await?.guardians.accounts.is_empty() {
+        eprintln!(
+            "warning: this removes your guardians; name them again with `wmall chain recovery guardians`"
+        );
+    }
     execute(context, &chain, chain.rotation(&new), args).await
 }
 

@@ -115,7 +115,7 @@ pub(crate) struct Shown {
     cover_by_ms: Option<u64>,
     /// Why the merchant cannot award points, if it cannot.
     blocked: Option<String>,
-    /// The points of the open statement. Null before protocol 4.
+    /// The outstanding points and their cover, without the movements. Null before protocol 4.
     liability: Option<wmall_chain_runtime::settlement::Liability>,
 }
 
@@ -126,7 +126,7 @@ impl Shown {
     ) -> Outcome<Self> {
         let (member, info, rate) =
             tokio::try_join!(chain.member(&merchant), chain.asset(asset), chain.rate(&merchant))?;
-        let (deposit, liability) = tokio::try_join!(chain.deposit(&member), chain.liability(&member))?;
+        let (deposit, liability) = tokio::try_join!(chain.deposit(&member), chain.cover(&member))?;
         let cover = liability.map_or(0, |liability| liability.cover);
         let now = wmall_runtime::clock::now_ms();
         let deposit = deposit.as_ref();

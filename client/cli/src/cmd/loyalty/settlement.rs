@@ -60,6 +60,9 @@ pub(crate) enum SettlementCommand {
         /// File to write. Its name ends in .csv or .json.
         #[arg(short = 'O', long, value_name = "FILE")]
         out: PathBuf,
+        /// Include the movements of the points and the liability. Verifying such a file needs release 0.3.0.
+        #[arg(long)]
+        points: bool,
     },
     /// Check an exported statement against its proof, offline.
     #[command(after_help = "wmall settlement verify march.csv")]
@@ -154,6 +157,7 @@ async fn export(
     chain: &ChainClient,
     merchant: &MerchantOf,
     period: Option<u32>,
+    with_points: bool,
     out: &Path,
 ) -> Outcome {
     let (member, Deposit { open, .. }) = joined(chain, merchant).await?;
@@ -167,7 +171,7 @@ async fn export(
         return Err(Failure::check("not_found", format!("statement {period} is not closed yet")).hint(hint));
     }
     let proof = chain.statement_proof(&member, period).await?;
-    let of_points = chain.liability_proof(&member, period).await?;
+    let of_points = if with_points { chain.liability_proof(&member, period).await? } else { None };
     let content = render(out, &proven(chain.genesis(), &proof, of_points.as_ref())?.0)?;
     if out.is_file() && !proof_path(out).exists() {
         return Err(Failure::usage(format!(
@@ -235,8 +239,8 @@ pub(crate) async fn run(context: &Context, command: SettlementCommand) -> Outcom
     let (act, args) = match command {
         SettlementCommand::Verify { .. } => return Ok(()),
         SettlementCommand::Ls { merchant } => return list(context, chain, &merchant).await,
-        SettlementCommand::Export { merchant, period, out } => {
-            return export(context, chain, &merchant, period, &out).await;
+        SettlementCommand::Export { merchant, period, out, points } => {
+            return export(context, chain, &merchant, period, points, &out).await;
         }
         SettlementCommand::Show { merchant, period } => {
             let (member, Deposit { mut open, .. }) = joined(chain, &merchant).await?;
@@ -255,7 +259,7 @@ pub(crate) async fn run(context: &Context, command: SettlementCommand) -> Outcom
                     let sales =
                         chain.query_as::<Vec<Line>>("settlement", json!({ "sales": member.account })).await;
                     open.lines.extend(sales.unwrap_or_default());
-                    Shown::from(&open).with(chain.liability(&member).await?)
+                    Shown::from(&open).with(chain.liability(&member).await.ok().flatten())
                 }
             };
             return context.format.print(&shown, Shown::describe);

@@ -10,6 +10,7 @@ pub use self::action::{Act, MAX_AHEAD_MS, MAX_DECIMALS, MAX_OUTPUTS};
 use self::error::Error;
 use crate::modules::prelude::*;
 use crate::point::POINT;
+use crate::settlement::move_cover;
 
 const SCHEDULED: &str = "scheduled";
 
@@ -45,7 +46,10 @@ impl Module for Assets {
                     );
                     return Err(context.reject(Code::OutOfBounds, reason).into());
                 }
-                outputs.iter().try_for_each(|(to, units)| context.transfer((&sender, to), asset, *units))?;
+                for (to, units) in outputs {
+                    context.transfer((&sender, &to), asset, units)?;
+                    move_cover(context, asset, Some(to), units)?;
+                }
             }
             Act::Create { name, decimals } => {
                 if !(1..=MAX_NAME).contains(&name.len()) || decimals > MAX_DECIMALS {
@@ -72,6 +76,7 @@ impl Module for Assets {
                     return Err(Error::BackedAsset.into());
                 }
                 context.burn(&sender, asset, units)?;
+                move_cover(context, asset, None, units)?;
             }
             Act::Schedule { asset, to, units, at_ms } => {
                 let ahead = at_ms.saturating_sub(context.time.0);

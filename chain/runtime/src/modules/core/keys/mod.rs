@@ -26,7 +26,8 @@ impl Module for Keys {
                 .is_some_and(|before| before.keys().0.iter().any(|key| !keys.contains(key)));
         context.set_keys(keys, threshold).map_err(|_| Code::BadKeys)?;
         if retires_a_key {
-            KeyReplaced { account, reader_key: None, address_key: None }.announce(context)
+            let notice = KeyReplaced { account, reader_key: None, address_key: None };
+            call(context, RECOVERY_MODULE, &notice).and_then(|()| notice.announce(context))
         } else {
             Ok(())
         }
@@ -44,7 +45,9 @@ pub(crate) struct KeyReplaced {
 
 impl KeyReplaced {
     pub(crate) fn announce(&self, context: &mut Context<'_, '_>) -> Outcome {
-        [PRIVATE_MODULE, MALL_MODULE].into_iter().try_for_each(|module| call(context, module, self))
+        [PRIVATE_MODULE, MALL_MODULE, CREDENTIALS_MODULE]
+            .into_iter()
+            .try_for_each(|module| call(context, module, self))
     }
 
     pub(crate) fn received(caller: u16, request: &[u8]) -> Outcome<Self> {

@@ -66,9 +66,10 @@ fn enforce_status(context: &mut Context<'_, '_>, member: &Member) -> Outcome {
     let now_ms = context.time.0;
     if member.status == Status::Revoked {
         context.put(&LEFT_MS, &member.account, &now_ms);
-    } else {
-        context.delete(&LEFT_MS, &member.account);
+        // A frozen key stays frozen.
+        return Ok(());
     }
+    context.delete(&LEFT_MS, &member.account);
     Ok(context.set_suspended(&member.account, member.status == Status::Suspended)?)
 }
 

@@ -19,7 +19,10 @@ pub(super) fn apply(act: &Act, context: &mut Context<'_, '_>) -> Outcome<Option<
         | Act::Capture { units: 0, .. } => {
             return Err(context.reject(Code::OutOfBounds, "the amount must be at least 1 unit").into());
         }
-        Act::Transfer { asset, to, units, .. } => context.transfer((&sender, &to), asset, units)?,
+        Act::Transfer { asset, to, units, .. } => {
+            context.transfer((&sender, &to), asset, units)?;
+            crate::settlement::move_cover(context, asset, Some(to), units)?;
+        }
         Act::Issue { asset, to, units, .. } => {
             check_issuer(asset, context)?;
             context.issue(&to, asset, units)?;

@@ -7,9 +7,12 @@ use wmall_ledger::council;
 use super::error::Error;
 use super::parameters::DELAY;
 use super::state::{Guardians, KeyRequest, MAX_GUARDIANS, PROTECTIONS, Protection};
+use crate::gov::LOCKED;
 use crate::keys::KeyReplaced;
 use crate::members;
 use crate::modules::prelude::*;
+use crate::reserve::GATEWAYS;
+use crate::settlement::DEPOSITS;
 
 fn load(context: &Context<'_, '_>, account: &AccountId) -> Protection {
     context.get(&PROTECTIONS, account).unwrap_or_default()
@@ -75,12 +78,10 @@ pub(super) fn request(context: &mut Context<'_, '_>, account: &AccountId, key: P
     let mut protection = load(context, account);
     let Protection { guardians, requests } = &mut protection;
     if by == council() {
-        members::member(context, account)?;
-        // An admission needs no consent, so only an account that has signed before is known not to be a module's.
         require(
             context,
-            context.account(account).is_some() && *account != by,
-            "the member has never used its key; admit another account instead",
+            has_joined(context, account)?,
+            "the member has no deposit, attestation or lock; admit another account instead",
         )?;
     } else if !guardians.accounts.contains(&by) || context.is_suspended(account) {
         return Err(Error::NotGuardian.into());
@@ -117,4 +118,18 @@ pub(super) fn finish(context: &mut Context<'_, '_>, account: AccountId) -> Outco
     due.map_or(Ok(()), |request| {
         replace(context, request.key, &KeyReplaced { account, reader_key: None, address_key: None })
     })
+}
+
+/// Whether an account has acted as a member. An admission alone needs no consent, so it must not give the council a key.
+fn has_joined(context: &Context<'_, '_>, account: &AccountId) -> Outcome<bool> {
+    let at = Position(members::member(context, account)?.id.into());
+    Ok(*account != council()
+        && (context.get(&DEPOSITS, &at).is_some()
+            || context.get(&GATEWAYS, &at).is_some_and(|gateway| gateway.today > 0)
+            || context.get(&LOCKED, account).is_some_and(|lock| lock.locked > 0 || lock.unlock_ms > 0)))
+}
+
+/// Removes the guardians when the owner retires a key, because whoever copied that key may have named them.
+pub(super) fn forget(context: &mut Context<'_, '_>, account: &AccountId) {
+    save(context, account, &Protection::default());
 }

@@ -45,12 +45,18 @@ impl Module for Recovery {
                 context,
                 key,
                 &KeyReplaced { account, reader_key: Some(reader_key), address_key: Some(address_key) },
-            ),
+            )
+            .map(|()| execute::forget(context, &account)),
             Act::SetGuardians(guardians) => execute::set_guardians(context, guardians),
         }
     }
 
     fn run_due(account: AccountId, context: &mut Context<'_, '_>) -> Outcome {
         execute::finish(context, account)
+    }
+
+    fn serve(caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
+        execute::forget(context, &KeyReplaced::received(caller, request)?.account);
+        Ok(())
     }
 }

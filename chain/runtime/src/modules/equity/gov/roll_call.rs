@@ -166,7 +166,20 @@ pub(super) fn rotate(context: &mut Context<'_, '_>, seats: Vec<PublicKey>) {
     } else {
         ranking.map_or(seats.len(), |ranking| ranking.len().min(context.parameter(&SEATS) as usize))
     };
-    let Some(keys) = next_seats(&current, &winners, size.max(MIN_SEATS)) else { return };
+    let Some(mut keys) = next_seats(&current, &winners, size.max(MIN_SEATS)) else { return };
+    // A member's new key waits while its old one must stay, so that nobody has two seats.
+    let staying = Vec::from_iter(
+        keys.iter()
+            .filter(|key| is_replaced(context, key))
+            .filter_map(|key| Some(context.get(&NODES, key)?.member)),
+    );
+    if !staying.is_empty() {
+        let is_heir =
+            |key: &PublicKey| all.iter().any(|known| known.key == *key && staying.contains(&known.member));
+        let others = Vec::from_iter(winners.into_iter().filter(|key| !is_heir(key)));
+        let Some(next) = next_seats(&current, &others, size.max(MIN_SEATS)) else { return };
+        keys = next;
+    }
     for newcomer in all.iter().filter(|known| keys.contains(&known.key) && !seats.contains(&known.key)) {
         context.set_address(&newcomer.key, &newcomer.address);
     }

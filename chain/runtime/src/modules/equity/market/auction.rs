@@ -103,6 +103,9 @@ pub(super) fn run(context: &mut Context<'_, '_>, asset: AssetId) -> Outcome {
         let unit_price = Price::new(price, pair.decimals, BPS);
         settle(context, asset, &mut pair, unit_price, trades, bought_back)?;
         let auction = Auction { time_ms: context.time.0, price, units };
+        if context.protocol() >= 4 && context.get(&WMALL, &()) == Some(asset) {
+            super::treasury::count(context, &auction);
+        }
         context.put(&AUCTIONS, &position(asset.0, pair.auctions.into()), &auction);
         if let Some(old) = pair.auctions.checked_sub(KEPT) {
             context.delete(&AUCTIONS, &position(asset.0, old.into()));

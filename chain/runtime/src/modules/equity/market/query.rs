@@ -91,9 +91,10 @@ fn treasury_quote(state: Reader<'_>, side: Side, at_ms: u64) -> Result<TreasuryQ
         return Ok(TreasuryQuote { price: None, left_today: 0 });
     };
     let pair = state.get(&PAIRS, &asset)?.unwrap_or_default();
-    let protocol = state.protocol()?.0;
-    let recent = page(state, &AUCTIONS, treasury::last(asset, &pair, treasury::window(protocol)), PAGE)?;
-    let recent = treasury::references(&state, protocol, recent, at_ms)?;
+    let recent = match state.protocol()?.0 {
+        4.. => Vec::from_iter(treasury::reference(&state, at_ms)?),
+        _ => page(state, &AUCTIONS, treasury::last(asset, &pair, treasury::RECENT), PAGE)?,
+    };
     let used = state.get(&USED, &side)?.filter(|(day, _)| *day == at_ms / DAY_MS).map_or(0, |(_, used)| used);
     let price = offer.price(side, &recent, at_ms, state.module_parameter(&MARGIN)?.0);
     let given = if side == Side::Buy { Some(asset) } else { state.get(&POINT, &())? };

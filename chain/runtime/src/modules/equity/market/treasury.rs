@@ -16,6 +16,9 @@ pub const AUCTIONS: Table<Position, Auction> = Table::new(MARKET_MODULE, "auctio
 pub const OFFER: Table<(), Offer> = Table::new(MARKET_MODULE, "offer");
 /// For each side of the offer, the day of its last use and the units traded on that day.
 pub(super) const USED: Table<Side, (u64, u64)> = Table::new(MARKET_MODULE, "offer-used");
+/// The sums of price times units, and of units, that WMALL traded in each recent hour. Needs protocol 4.
+const HOURS: Table<(), std::collections::BTreeMap<u64, (u128, u64)>> = Table::new(MARKET_MODULE, "hours");
+const HOUR_MS: u64 = 3_600_000;
 
 /// The number of auctions whose prices count as recent.
 pub(super) const RECENT: u64 = 8;
@@ -57,41 +60,35 @@ pub(super) fn last(asset: AssetId, pair: &Pair, count: u64) -> RangeInclusive<u1
         ..=position(asset.0, pair.auctions.into()).0
 }
 
-/// Returns the number of auctions that [`references`] needs.
-pub(super) fn window(protocol: u16) -> u64 {
-    if protocol >= 4 { 256 } else { RECENT }
+/// Adds an auction of WMALL to its hour.
+pub(super) fn count(context: &mut Context<'_, '_>, auction: &Auction) {
+    let mut hours = context.get(&HOURS, &()).unwrap_or_default();
+    let (value, units) = hours.entry(auction.time_ms / HOUR_MS).or_default();
+    *value = value.saturating_add(u128::from(auction.price).saturating_mul(auction.units.into()));
+    *units = units.saturating_add(auction.units);
+    context.put(&HOURS, &(), &hours.split_off(&(auction.time_ms.saturating_sub(DAY_MS) / HOUR_MS)));
 }
 
-/// Returns the prices that the treasury and the buyback follow. From protocol 4 on, that is the mean of the last day
-/// weighted by volume, if the volume is large enough.
-pub(super) fn references(
-    state: &impl Source,
-    protocol: u16,
-    mut auctions: Vec<Auction>,
-    now_ms: u64,
-) -> Read<Vec<Auction>> {
-    if protocol < 4 {
-        return Ok(auctions);
-    }
-    auctions.retain(|auction| now_ms.saturating_sub(auction.time_ms) <= DAY_MS);
-    let volume = sum(auctions.iter().map(|auction| auction.units));
-    let value = auctions
-        .iter()
-        .map(|auction| u128::from(auction.price).saturating_mul(auction.units.into()))
-        .fold(0, u128::saturating_add);
-    let mean = Auction {
-        time_ms: now_ms,
-        price: value.checked_div(volume).unwrap_or(0) as u64,
-        units: volume as u64,
-    };
-    Ok(Vec::from_iter((volume >= state.value(&MIN_VOLUME)?.into()).then_some(mean)))
+/// Returns the mean price of WMALL over the last day, weighted by volume, if the volume is large enough. From protocol 4
+/// on, it stands for the recent auctions.
+pub(super) fn reference(state: &impl Source, now_ms: u64) -> Read<Option<Auction>> {
+    let hours =
+        state.entry(&HOURS, &())?.unwrap_or_default().split_off(&(now_ms.saturating_sub(DAY_MS) / HOUR_MS));
+    let units = hours.values().map(|(_, units)| *units).fold(0, u64::saturating_add);
+    let value = hours.values().map(|(value, _)| *value).fold(0, u128::saturating_add);
+    let mean = Auction { time_ms: now_ms, price: value.checked_div(units.into()).unwrap_or(0) as u64, units };
+    Ok((units >= state.value(&MIN_VOLUME)?).then_some(mean))
 }
 
 fn recent(context: &Context<'_, '_>, asset: AssetId, pair: &Pair) -> Vec<Auction> {
-    let count = window(context.protocol());
-    let found =
-        context.scan(&AUCTIONS, last(asset, pair, count), count as usize).into_iter().map(|(_, found)| found);
-    references(context, context.protocol(), found.collect(), context.time.0).unwrap_or_default()
+    if context.protocol() >= 4 {
+        return Vec::from_iter(reference(context, context.time.0).ok().flatten());
+    }
+    context
+        .scan(&AUCTIONS, last(asset, pair, RECENT), RECENT as usize)
+        .into_iter()
+        .map(|(_, found)| found)
+        .collect()
 }
 
 fn raised(price: u64, bps: u64) -> u64 {

@@ -54,4 +54,9 @@ impl Market {
     pub(crate) fn debit(&self) -> Price {
         self.price(BPS.saturating_add(self.fee_bps))
     }
+
+    /// Returns an amount of POINT with the merchant's fee on it, rounded up.
+    pub(crate) fn with_fee(&self, units: u64) -> u64 {
+        units.saturating_add(units.saturating_sub(portion(units, BPS.saturating_sub(self.fee_bps), BPS)))
+    }
 }

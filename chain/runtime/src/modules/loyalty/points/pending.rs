@@ -23,6 +23,7 @@ pub(super) fn count(
 pub(super) fn wait(context: &mut Context<'_, '_>, sale: &Sale, ms: u64) {
     let at = context.time.plus(ms);
     context.put(&PENDING, sale, &at.0);
+    Totals::update(context, &sale.0, |totals| totals.last_release_ms = totals.last_release_ms.max(at.0));
     context.schedule_named(Priority::User, at, sale, encode(sale));
 }
 

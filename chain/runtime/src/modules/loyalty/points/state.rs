@@ -246,6 +246,7 @@ pub(super) const MOVED: Table<(AssetId, MemberId), MemberId> = Table::new(POINTS
 pub(crate) struct Totals {
     pub(crate) pending_s: u32,
     pub(crate) pending: u64,
+    pub(crate) last_release_ms: u64,
     /// The units that awards have issued, and that reversals and redemptions have burnt. The sums wrap around.
     pub(crate) awarded: u64,
     pub(crate) reversed: u64,

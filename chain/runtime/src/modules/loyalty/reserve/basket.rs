@@ -12,6 +12,8 @@ use crate::settlement::{self, DEPOSITS};
 
 /// Maximum number of merchants whose points are in the basket.
 pub const MAX_LISTINGS: usize = 64;
+/// The points that liquidations have sold, and what they took from the deposit. A repetition gets no second share.
+const LIQUIDATED: Table<AssetId, (u64, u64)> = Table::new(RESERVE_MODULE, "liquidated");
 
 /// A listing with the value of its points.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -96,6 +98,9 @@ pub(super) fn mint(context: &mut Context<'_, '_>, merchant: &AccountId, units: u
         add(listing.minted, minted).ok().filter(|sum| *sum <= listing.ceiling).ok_or(Error::AboveCeiling)?;
     listing.points = add(listing.points, units)?;
     settlement::release_cover(context, merchant, units)?;
+    if context.protocol() >= 4 {
+        context.delete(&LIQUIDATED, &listing.asset);
+    }
     if context.protocol() >= 4 && covered_value(context, &market, &listing, context.time.0)? < listing.minted
     {
         return Err(Error::Underbacked.into());
@@ -136,7 +141,10 @@ fn covered_value(state: &impl Source, market: &Market, listing: &Listing, now_ms
         .map_or(0, |deposit| deposit.open.closing)
         .saturating_sub(settlement::reserved(state, market)?);
     if settlement::obstacle(&member, deposit.as_ref(), now_ms).is_some() {
-        funds = portion(funds, listing.points, state.supply(listing.asset)?);
+        let (sold, received) = state.entry(&LIQUIDATED, &listing.asset)?.unwrap_or_default();
+        let [own, all] =
+            [listing.points, state.supply(listing.asset)?].map(|points| points.saturating_add(sold));
+        funds = portion(funds.saturating_add(received), own, all).saturating_sub(received);
     }
     Ok(value(market, listing).min(funds))
 }
@@ -159,6 +167,7 @@ fn retire(context: &mut Context<'_, '_>, mut listing: Listing, payer: &AccountId
     }
     let pot = context.pot(POT);
     context.delete(&BASKET, &at);
+    context.delete(&LIQUIDATED, &listing.asset);
     Ok(context.burn(&pot, listing.asset, listing.points)?)
 }
 
@@ -171,6 +180,12 @@ pub(super) fn liquidate(context: &mut Context<'_, '_>, merchant: &AccountId) -> 
     let pot = context.pot(POT);
     context.sender = pot;
     let proceeds = market.take(context, units)?;
+    let (sold, received) = context.get(&LIQUIDATED, &listing.asset).unwrap_or_default();
+    context.put(
+        &LIQUIDATED,
+        &listing.asset,
+        &(add(sold, units)?, add(received, market.debit().cost(units).ok_or(Code::Overflow)?)?),
+    );
     listing.points = listing.points.saturating_sub(units);
     pay_fee(context, &pot, proceeds.saturating_sub(listing.minted))?;
     retire(context, listing, &pot, proceeds)

@@ -193,7 +193,7 @@ pub(super) fn correct(
     let (holder, before, until_ms) = context.get(&ATTESTATIONS, &key).ok_or(Error::UnknownAttestation)?;
     let sender = context.sender;
     if !([holder, wmall_ledger::council()].contains(&sender)
-        || sender == gateway && context.time.0 < until_ms)
+        || sender == gateway && context.time.0 < until_ms && active(context, gateway).is_ok())
     {
         return Err(Error::CannotCorrect.into());
     }

@@ -9,6 +9,7 @@ use crate::members::{self, Member, Role};
 use crate::modules::prelude::*;
 use crate::payments::MAX_MEMO;
 use crate::point::in_point;
+use crate::points::MERCHANTS;
 
 const REASON_RULE: &str = "a reason has 1 to 256 bytes, without control characters";
 
@@ -29,7 +30,7 @@ pub(crate) struct Posting {
 pub(super) enum Request {
     Post(Posting),
     Sale(Sale),
-    Spent { merchant: AccountId, points: u64 },
+    Spent { merchant: AccountId, to: Option<AccountId>, points: u64 },
 }
 
 /// Makes a movement, and adds it to the merchant's open statement. The calling module must be in [`POSTERS`].
@@ -137,5 +138,20 @@ pub(crate) fn release_cover(context: &mut Context<'_, '_>, merchant: &AccountId,
     if context.protocol() < 4 {
         return Ok(());
     }
-    call(context, SETTLEMENT_MODULE, &Request::Spent { merchant: *merchant, points })
+    call(context, SETTLEMENT_MODULE, &Request::Spent { merchant: *merchant, to: None, points })
+}
+
+/// Reports that the sender has transferred or burnt units of an asset, in case they are bought points.
+pub(crate) fn move_cover(
+    context: &mut Context<'_, '_>,
+    asset: AssetId,
+    to: Option<AccountId>,
+    points: u64,
+) -> Outcome {
+    let merchant =
+        if context.protocol() >= 4 { context.get(&MERCHANTS, &Position(asset.0.into())) } else { None };
+    let bought = merchant
+        .filter(|merchant| context.get(&super::liability::BOUGHT, &(*merchant, context.sender)).is_some());
+    bought
+        .map_or(Ok(()), |merchant| call(context, SETTLEMENT_MODULE, &Request::Spent { merchant, to, points }))
 }

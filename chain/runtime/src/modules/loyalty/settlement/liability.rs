@@ -1,12 +1,13 @@
 //! What a merchant owes for its outstanding points, and how much of that its deposit must cover. Needs protocol 4.
 //!
-//! Bought points are covered in full, for the account that bought them. Other sales cannot use that part of the deposit.
+//! Bought points are covered in full, at least with what was paid for them. Other sales cannot use that part of the
+//! deposit. The cover belongs to the buyer, and follows plain transfers.
 
 use super::error::Error;
 use super::parameters::{CLAIM, COVER};
-use super::state::{LineKind, statement_position};
+use super::state::{DEPOSITS, LineKind, STATEMENTS, statement_position};
 use crate::exchange::Market;
-use crate::members::{LEFT_MS, Member};
+use crate::members::{LEFT_MS, MEMBERS, Member};
 use crate::modules::prelude::*;
 use crate::points::{PROGRAMS, TOTALS, Totals};
 use crate::reserve::BASKET;
@@ -15,18 +16,62 @@ use crate::reserve::BASKET;
 pub const LIABILITIES: Table<Position, Liability> = Table::new(SETTLEMENT_MODULE, "liabilities");
 const BOOKS: Table<AccountId, Book> = Table::new(SETTLEMENT_MODULE, "books");
 /// The units that each account has bought from each merchant, and has not sold or spent since.
-const BOUGHT: Table<(AccountId, AccountId), u64> = Table::new(SETTLEMENT_MODULE, "bought");
+pub(super) const BOUGHT: Table<(AccountId, AccountId), Lot> = Table::new(SETTLEMENT_MODULE, "bought");
+/// The statements from before protocol 4 whose purchases still count.
+const INHERITED_PERIODS: u32 = 36;
+
+/// Bought points, and the POINT that was paid for them.
+#[derive(Clone, Copy, Default, Encode, Decode)]
+pub(super) struct Lot {
+    points: u64,
+    paid: u64,
+}
+
+impl Lot {
+    fn part(self, points: u64) -> Self {
+        let points = points.min(self.points);
+        Self { points, paid: portion(self.paid, points, self.points) }
+    }
+
+    fn with(self, other: Self, combine: fn(u64, u64) -> u64) -> Self {
+        Self { points: combine(self.points, other.points), paid: combine(self.paid, other.paid) }
+    }
+}
 
 #[derive(Clone, Copy, Default, Encode, Decode)]
 struct Book {
     /// The sum of the merchant's entries in [`BOUGHT`].
-    covered: u64,
+    covered: Lot,
+    /// The net POINT paid for points before protocol 4, less what was sold and redeemed since. Its buyers are unknown.
+    inherited: u64,
     /// The units traded in the open period.
     bought: u64,
     sold: u64,
     /// The supply and the totals of the points module at the start of that period.
     opening: Option<u64>,
     totals: Totals,
+}
+
+impl Book {
+    fn of(state: &impl Source, merchant: &AccountId) -> Read<Self> {
+        if let Some(book) = state.entry(&BOOKS, merchant)? {
+            return Ok(book);
+        }
+        let id = state.entry(&MEMBERS, merchant)?.map_or(0, |member| member.id);
+        let mut periods =
+            Vec::from_iter(state.entry(&DEPOSITS, &Position(id.into()))?.map(|deposit| deposit.open));
+        let open = periods.first().map_or(0, |open| open.number);
+        for number in open.saturating_sub(INHERITED_PERIODS)..open {
+            periods.extend(
+                state.entry(&STATEMENTS, &statement_position(id, number))?.map(|closed| closed.period),
+            );
+        }
+        let total = |kind| periods.iter().map(|period| period.total(kind)).fold(0, u64::saturating_add);
+        Ok(Self {
+            inherited: total(LineKind::PointsBought).saturating_sub(total(LineKind::PointsSold)),
+            ..Self::default()
+        })
+    }
 }
 
 /// A merchant's points during one statement. Quantities are in the smallest unit of the points.
@@ -75,8 +120,7 @@ pub struct Liability {
 /// Returns the liability of the open statement.
 pub(super) fn liability(state: &impl Source, merchant: &AccountId, now_ms: u64) -> Read<Liability> {
     let Some(program) = state.entry(&PROGRAMS, merchant)? else { return Ok(Liability::default()) };
-    let Book { covered, bought, sold, opening, totals: before } =
-        state.entry(&BOOKS, merchant)?.unwrap_or_default();
+    let Book { covered, bought, sold, opening, totals: before, inherited } = Book::of(state, merchant)?;
     let totals = state.entry(&TOTALS, merchant)?.unwrap_or_default();
     let awarded = totals.awarded.wrapping_sub(before.awarded);
     let redeemed = totals.redeemed.wrapping_sub(before.redeemed);
@@ -88,23 +132,25 @@ pub(super) fn liability(state: &impl Source, merchant: &AccountId, now_ms: u64) 
     let burnt = sum([opening, awarded, bought]).saturating_sub(accounted) as u64;
 
     let claim_ms = state.value(&CLAIM)?.saturating_mul(1000);
-    let claim_until_ms = state.entry(&LEFT_MS, merchant)?.map(|left_ms| left_ms.saturating_add(claim_ms));
+    let claim_until_ms = state
+        .entry(&LEFT_MS, merchant)?
+        .map(|left_ms| left_ms.max(totals.last_release_ms).saturating_add(claim_ms));
     let owed = closing.saturating_add(totals.pending);
     let (in_basket, minted) = state
         .entry(&BASKET, &Position(program.asset.0.into()))?
         .map_or((0, 0), |listing| (listing.points, listing.minted));
     let held = owed.saturating_sub(in_basket);
-    let units = match claim_until_ms {
-        None => {
-            covered.min(held).saturating_add(portion(held.saturating_sub(covered), state.value(&COVER)?, BPS))
-        }
-        Some(until_ms) if now_ms < until_ms => held,
-        Some(_) => 0,
-    };
     let market = Market::read(state, merchant, now_ms)?;
     let value = market.as_ref().map_or(0, |market| market.price(BPS).proceeds(owed).unwrap_or(u64::MAX));
-    let cover =
-        market.map_or(0, |market| market.debit().cost(units).unwrap_or(u64::MAX)).saturating_add(minted);
+    let cost = |units| market.as_ref().map_or(0, |market| market.debit().cost(units).unwrap_or(u64::MAX));
+    let covered = covered.part(held);
+    let others = held.saturating_sub(covered.points);
+    let bps = if claim_until_ms.is_some() { BPS } else { state.value(&COVER)? };
+    let of_others = cost(portion(others, bps, BPS)).max(inherited.min(cost(others)));
+    let cover = match claim_until_ms {
+        Some(until_ms) if until_ms <= now_ms => minted,
+        _ => cost(covered.points).max(covered.paid).saturating_add(of_others).saturating_add(minted),
+    };
     let Totals { pending, pending_s, .. } = totals;
     Ok(Liability {
         opening,
@@ -131,26 +177,41 @@ pub(super) fn cover(context: &Context<'_, '_>, merchant: &Member) -> Outcome<u64
 /// Returns the part of a deposit that only the buyers of points can sell against.
 pub(crate) fn reserved(state: &impl Source, market: &Market) -> Read<u64> {
     let covered = state.entry(&BOOKS, &market.program.merchant)?.unwrap_or_default().covered;
-    Ok(market.debit().cost(covered.min(state.supply(market.program.asset)?)).unwrap_or(u64::MAX))
+    Ok(market.with_fee(covered.part(state.supply(market.program.asset)?).paid))
 }
 
-/// Changes the sender's bought units, and returns their earlier number.
-pub(super) fn change_bought(
+/// Adds a lot to an account's bought points, or subtracts it.
+fn change_bought(
     context: &mut Context<'_, '_>,
     merchant: &AccountId,
-    change: impl Fn(u64) -> u64,
-) -> u64 {
-    let key = (*merchant, context.sender);
-    let before = context.get(&BOUGHT, &key).unwrap_or(0);
-    match change(before) {
-        units if units == before => return before,
-        0 => context.delete(&BOUGHT, &key),
-        units => context.put(&BOUGHT, &key, &units),
+    account: AccountId,
+    lot: Lot,
+    combine: fn(u64, u64) -> u64,
+) -> Outcome {
+    let key = (*merchant, account);
+    let own = context.get(&BOUGHT, &key).unwrap_or_default().with(lot, combine);
+    if own.points == 0 {
+        context.delete(&BOUGHT, &key)
+    } else {
+        context.put(&BOUGHT, &key, &own)
     }
-    let mut book = context.get(&BOOKS, merchant).unwrap_or_default();
-    book.covered = book.covered.saturating_sub(before).saturating_add(change(before));
-    context.put(&BOOKS, merchant, &book);
-    before
+    let book = Book::of(context, merchant)?;
+    context.put(&BOOKS, merchant, &Book { covered: book.covered.with(lot, combine), ..book });
+    Ok(())
+}
+
+/// Takes the cover of up to `points` from the sender, gives it to `to` if there is a recipient, and returns it.
+pub(super) fn pass_on(
+    context: &mut Context<'_, '_>,
+    merchant: &AccountId,
+    to: Option<AccountId>,
+    points: u64,
+) -> Outcome<Lot> {
+    let Some(lot) = context.get(&BOUGHT, &(*merchant, context.sender)).map(|own| own.part(points)) else {
+        return Ok(Lot::default());
+    };
+    change_bought(context, merchant, context.sender, lot, u64::saturating_sub)?;
+    to.map_or(Ok(()), |to| change_bought(context, merchant, to, lot, u64::saturating_add)).map(|()| lot)
 }
 
 /// Counts the points of a trade, after which the deposit has `balance`.
@@ -159,23 +220,31 @@ pub(super) fn count_trade(
     merchant: &AccountId,
     kind: LineKind,
     points: u64,
+    paid: u64,
     balance: u64,
 ) -> Outcome {
-    let is_sale = kind == LineKind::PointsSold;
-    let own = change_bought(context, merchant, |own| {
-        if is_sale { own.saturating_sub(points) } else { own.saturating_add(points) }
-    });
-    if is_sale
-        && own < points
+    if kind == LineKind::PointsBought {
+        let book = Book::of(context, merchant)?;
+        context.put(&BOOKS, merchant, &Book { bought: book.bought.saturating_add(points), ..book });
+        return change_bought(context, merchant, context.sender, Lot { points, paid }, u64::saturating_add);
+    }
+    let uncovered = paid.saturating_sub(pass_on(context, merchant, None, points)?.paid);
+    if uncovered > 0
         && let Some(market) = Market::read(context, merchant, context.time.0)?
         && balance < reserved(context, &market)?
     {
         return Err(Error::EmptyDeposit.into());
     }
-    let mut book = context.get(&BOOKS, merchant).unwrap_or_default();
-    let total = if is_sale { &mut book.sold } else { &mut book.bought };
-    *total = total.saturating_add(points);
-    context.put(&BOOKS, merchant, &book);
+    let book = Book::of(context, merchant)?;
+    context.put(
+        &BOOKS,
+        merchant,
+        &Book {
+            sold: book.sold.saturating_add(points),
+            inherited: book.inherited.saturating_sub(uncovered),
+            ..book
+        },
+    );
     Ok(())
 }
 
@@ -186,12 +255,15 @@ pub(super) fn close(context: &mut Context<'_, '_>, merchant: &Member, period: u3
     }
     let account = &merchant.account;
     let closed = liability(context, account, context.time.0)?;
-    let covered = context.get(&BOOKS, account).unwrap_or_default().covered;
+    let Book { covered, inherited, .. } = Book::of(context, account)?;
+    let redeemed = Market::read(context, account, context.time.0)?
+        .and_then(|market| market.price(BPS).proceeds(closed.redeemed));
+    let inherited = inherited.saturating_sub(redeemed.unwrap_or(0));
     let totals = context.get(&TOTALS, account).unwrap_or_default();
     context.put(
         &BOOKS,
         account,
-        &Book { covered, bought: 0, sold: 0, opening: Some(closed.closing), totals },
+        &Book { inherited, covered, bought: 0, sold: 0, opening: Some(closed.closing), totals },
     );
     context.put(&LIABILITIES, &statement_position(merchant.id, period), &closed);
     Ok(closed.cover)

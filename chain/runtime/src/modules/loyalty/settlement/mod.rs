@@ -13,7 +13,7 @@ mod state;
 pub use self::action::Act;
 use self::error::Error;
 pub use self::execute::obstacle;
-pub(crate) use self::execute::{Posting, check_standing, post, record_sale, release_cover};
+pub(crate) use self::execute::{Posting, check_standing, move_cover, post, record_sale, release_cover};
 use self::execute::{Request, deposit, dispute, rule, unpaid, withdraw};
 pub(crate) use self::liability::reserved;
 pub use self::liability::{LIABILITIES, Liability};
@@ -94,9 +94,10 @@ impl Module for Settlement {
                 sales::book(context, members::member(context, &sale.merchant)?.id, &sale);
                 return Ok(());
             }
-            Request::Spent { merchant, points } if [POINTS_MODULE, RESERVE_MODULE].contains(&caller) => {
-                liability::change_bought(context, &merchant, |own| own.saturating_sub(points));
-                return Ok(());
+            Request::Spent { merchant, to, points }
+                if [ASSETS_MODULE, PAYMENTS_MODULE, POINTS_MODULE, RESERVE_MODULE].contains(&caller) =>
+            {
+                return liability::pass_on(context, &merchant, to, points).map(drop);
             }
             Request::Sale(_) | Request::Spent { .. } => return Err(Fault::Forbidden.into()),
         };
@@ -113,7 +114,7 @@ impl Module for Settlement {
         deposit.open.book(LineKind::Fee, u64::try_from(accrued / WHOLE).map_err(|_| Code::Overflow)?)?;
         deposit.fee_remainder = (accrued % WHOLE) as u64;
         if context.protocol() >= 4 {
-            liability::count_trade(context, &merchant.account, kind, points, deposit.open.closing)?;
+            liability::count_trade(context, &merchant.account, kind, points, units, deposit.open.closing)?;
         }
         save(context, &merchant, deposit);
         Ok(())

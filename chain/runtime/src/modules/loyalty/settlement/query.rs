@@ -30,6 +30,8 @@ pub(crate) enum Query {
     Sales(AccountId),
     /// A merchant's points in the open statement, and their cover at a time. It is null before protocol 4.
     Liability { merchant: AccountId, at_ms: u64 },
+    /// Like `liability`, for anyone. The movements are 0.
+    Cover { merchant: AccountId, at_ms: u64 },
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -47,8 +49,10 @@ impl ModuleQuery for Query {
 
     fn audience(&self) -> Audience {
         match *self {
-            Self::Liability { .. } | Self::Deposit(_) => Audience::Everyone,
-            Self::Statements { merchant, .. } | Self::Sales(merchant) => Audience::Account(merchant),
+            Self::Cover { .. } | Self::Deposit(_) => Audience::Everyone,
+            Self::Statements { merchant, .. } | Self::Sales(merchant) | Self::Liability { merchant, .. } => {
+                Audience::Account(merchant)
+            }
             Self::Disputes => Audience::Governance,
         }
     }
@@ -71,6 +75,20 @@ impl ModuleQuery for Query {
             Self::Liability { merchant, at_ms } => Response::Liability(
                 (state.protocol()?.0 >= 4).then(|| liability(&state, &merchant, at_ms)).transpose()?,
             ),
+            Self::Cover { merchant, at_ms } => {
+                let Liability { closing, pending, value, cover, pending_s, claim_until_ms, .. } =
+                    liability(&state, &merchant, at_ms)?;
+                let public = Liability {
+                    closing,
+                    pending,
+                    value,
+                    cover,
+                    pending_s,
+                    claim_until_ms,
+                    ..Liability::default()
+                };
+                Response::Liability((state.protocol()?.0 >= 4).then_some(public))
+            }
             Self::Disputes => {
                 let open = state.scan(&DISPUTES, 0..=u128::MAX, PAGE)?;
                 let statements = open.iter().filter_map(|(at, ())| state.get(&STATEMENTS, at).transpose());

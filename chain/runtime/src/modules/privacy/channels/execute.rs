@@ -168,13 +168,19 @@ pub(super) fn claim(context: &mut Context<'_, '_>, peer: Peer, id: u64, proof: &
         },
     };
     let is_ours = |transfer: &Transfer| {
-        transfer.peer == link.own && transfer.is_return != peer.is_voucher && transfer.units > 0
+        own_ids(context, &link).contains(&transfer.peer)
+            && transfer.is_return != peer.is_voucher
+            && transfer.units > 0
     };
     let transfer = entry.filter(is_ours).ok_or(Error::NotCertified)?;
     if context.time.0 > transfer.deadline_ms {
         return Err(Error::TransferExpired.into());
     }
     context.put(&CLAIMED, &(peer.chain, id), &());
+    // A successor that began before protocol 4 knows only its own id.
+    if link.trusted != peer.chain {
+        context.put(&CLAIMED, &(link.trusted, id), &());
+    }
     emit(context, NAME, &Event::Claimed(transfer));
     pay(context, peer, &transfer.to, transfer.units)
 }
@@ -182,15 +188,14 @@ pub(super) fn claim(context: &mut Context<'_, '_>, peer: Peer, id: u64, proof: &
 pub(super) fn settle(context: &mut Context<'_, '_>, id: u64, proof: &[u8]) -> Outcome {
     let transfer = context.get(&OUTBOX, &Position(id.into())).ok_or(Error::TransferDone)?;
     let peer = peer(context, &transfer.peer)?;
-    let key = CLAIMED.key(&(open_link(context, &peer)?.own, id));
-    let event = match proven(context, &peer, &key, proof)? {
-        (Some(_), _) => Event::Delivered(transfer),
+    let event = match is_claimed(context, &peer, id, proof)? {
+        (true, _) => Event::Delivered(transfer),
         // Block times never go back, so no later block of the peer can claim it.
-        (None, time) if time > transfer.deadline_ms => {
+        (false, time) if time > transfer.deadline_ms => {
             pay(context, peer, &transfer.from, transfer.units)?;
             Event::Refunded(transfer)
         }
-        (None, _) => return Err(Error::TransferOpen.into()),
+        (false, _) => return Err(Error::TransferOpen.into()),
     };
     context.delete(&OUTBOX, &Position(id.into()));
     if context.protocol() >= 4 {
@@ -246,4 +251,22 @@ pub(super) fn succeed(context: &mut Context<'_, '_>, predecessor: [u8; 32]) {
     }
     // Peers may have claimed transfers that the predecessor made after its last snapshot.
     context.put(&NEXT_ID, &(), &context.get(&NEXT_ID, &()).unwrap_or(0).saturating_add(1 << 32));
+}
+
+/// Returns the ids under which a peer may know this chain, oldest first.
+fn own_ids(context: &Context<'_, '_>, link: &Link) -> Vec<[u8; 32]> {
+    let own = context.chain.0.0;
+    let earlier = if link.own == own { None } else { context.get(&wmall_ledger::PREDECESSORS, &()) };
+    earlier.into_iter().flatten().chain([own]).collect()
+}
+
+/// Returns whether the peer has claimed a transfer, and as of when. A successor needs a proof for each of its ids.
+fn is_claimed(context: &mut Context<'_, '_>, peer: &Peer, id: u64, proof: &[u8]) -> Outcome<(bool, u64)> {
+    let ids = own_ids(context, &open_link(context, peer)?);
+    let proofs: Vec<Vec<u8>> = if ids.len() == 1 { vec![proof.into()] } else { decoded(proof)? };
+    require(context, proofs.len() == ids.len(), "the proofs must cover every id that this chain has had")?;
+    ids.into_iter().zip(proofs).try_fold((false, u64::MAX), |(is_claimed, earliest), (own, proof)| {
+        let (entry, time) = proven(context, peer, &CLAIMED.key(&(own, id)), &proof)?;
+        Ok((is_claimed || entry.is_some(), earliest.min(time)))
+    })
 }

@@ -65,4 +65,13 @@ impl Module for Credentials {
         let parties = |holder: Holder| [holder.account, holder.issuer].map(Audience::Account).to_vec();
         Ok(state.get(&HOLDERS, &at)?.map_or(vec![Audience::Everyone], parties))
     }
+
+    /// An issuer's key derives from its account's key, so it is void until the issuer registers again.
+    fn serve(caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
+        let account = crate::keys::KeyReplaced::received(caller, request)?.account;
+        if let Some(issuer) = context.get(&ISSUERS, &account) {
+            context.put(&ISSUERS, &account, &Issuer { key: Vec::new(), ..issuer });
+        }
+        Ok(())
+    }
 }

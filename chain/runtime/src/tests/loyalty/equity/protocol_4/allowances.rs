@@ -1,6 +1,6 @@
 //! Allowances, and fees for work.
 
-use wmall_ledger::DAILY_EXEMPTIONS;
+use wmall_ledger::MAX_EXEMPTIONS;
 
 use super::*;
 
@@ -50,7 +50,7 @@ fn cashing_out_needs_no_allowance_and_sponsors_have_a_quota() {
     chain.ok(CAROL, sell(TEA, 100));
     chain.ok(CAROL, withdraw(1000, "out"));
     chain.fails(CAROL, give(account(DAVE), asset(TEA), 1), "no_allowance");
-    (2..DAILY_EXEMPTIONS).for_each(|number| chain.ok(CAROL, redeem(1, &number.to_string())));
+    (2..MAX_EXEMPTIONS).for_each(|number| chain.ok(CAROL, redeem(1, &number.to_string())));
     chain.fails(CAROL, redeem(1, "more"), "no_allowance");
     let sponsor = |who| Membership::Sponsor { account: account(who), units: 20 }.body();
     chain.fails(CAROL, sponsor(DAVE), "not_permitted");

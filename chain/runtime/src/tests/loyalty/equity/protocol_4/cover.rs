@@ -106,3 +106,36 @@ fn bridged_wmall_earns_no_dividends() {
     chain.ok(TEA, send);
     assert_eq!(chain.equity().earning, earning - 1000);
 }
+
+#[test]
+fn neither_a_new_rate_nor_a_gift_uncovers_bought_points() {
+    let mut chain = Chain::consortium().upgraded();
+    chain.ok(TEA, award(TEA, "other", wallet(DAVE), 5000));
+    [buy(TEA, 1000), give(account(CAROL), asset(TEA), 1000)]
+        .into_iter()
+        .for_each(|body| chain.ok(ALICE, body));
+    chain.ok(BOB, buy(TEA, 6000));
+    chain.copy().ok(CAROL, sell(TEA, 1000));
+    chain.ok(TEA, set_rate(TEA, PRICES[0] * 6 / 5, DAY));
+    chain.pass(HOUR);
+    chain.fails(BOB, sell(TEA, 6000), "empty_deposit");
+}
+
+#[test]
+fn points_bought_before_the_upgrade_are_covered() {
+    let mut chain = Chain::consortium();
+    chain.ok(ALICE, buy(TEA, 9000));
+    let mut chain = chain.upgraded();
+    [30, 3].into_iter().for_each(|days| chain.pass(days * DAY));
+    chain.ok(ALICE, sell(TEA, 8900));
+}
+
+#[test]
+fn a_repeated_liquidation_leaves_the_holders_their_share() {
+    let mut chain = Chain::consortium().upgraded();
+    chain.ok(TEA, award(TEA, "gift", wallet(CAROL), 2500));
+    chain.ok(CAROL, mint(TEA, 250));
+    chain.ok(COUNCIL, set_status(TEA, Status::Revoked));
+    (0..5).for_each(|_| _ = chain.code(BOB, Reserve::Liquidate { merchant: account(TEA) }.body()));
+    assert!((54_000..54_200).contains(&chain.deposit(TEA).open.closing));
+}

@@ -43,6 +43,10 @@ fn a_member_moves_its_seat_to_a_new_key() {
     for node in [23, 24] {
         chain.ok(TEA, Gov::Stand(chain.node(TEA, node)).body());
     }
+    chain.ok(20, propose(Electorate::Seats, Vec::new()));
+    chain.fails(23, vote(1, true), "no_seat");
+    chain.ok(TEA, vote(1, true));
+    assert_eq!(chain.rotate(&[20, 21, 23, 24]), SEATS, "the old key is needed for a quorum");
     assert_eq!(chain.rotate(&[20, 21, 22, 23, 24]), [20, 21, 22, 24]);
 }
 

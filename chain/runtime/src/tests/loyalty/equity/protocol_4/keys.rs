@@ -24,7 +24,9 @@ fn nothing_is_encrypted_to_a_replaced_key() {
     let set_keys = SetKeys { keys: vec![public(NEW_KEY)], threshold: 1 }.body();
     for (who, body, expected) in [(TEA, rotate, Some(new)), (NOODLE, set_keys, None)] {
         chain.ok(who, private::Act::Register { key: old }.body());
+        chain.ok(who, guardians(&[CAROL], 1));
         chain.ok(who, body);
+        chain.fails(CAROL, recover(who, CAROL), "not_guardian");
         let shop = Reader(&chain.state).get(&crate::mall::SHOPS, &account(who)).unwrap().unwrap();
         assert_eq!(shop.is_open.then_some(shop.terms.address_key), expected);
         assert_eq!(Reader(&chain.state).get(&READERS, &account(who)).unwrap(), expected);
@@ -39,6 +41,8 @@ fn guardians_replace_a_key_after_the_delay_unless_the_owner_objects() {
     chain.ok(ALICE, guardians(&[BOB, CAROL], 2));
     chain.fails(DAVE, recover(ALICE, NEW_KEY), "not_guardian");
     chain.fails(COUNCIL, recover(ALICE, NEW_KEY), "not_member");
+    chain.ok(COUNCIL, admit(ALICE, Role::Holder));
+    chain.fails(COUNCIL, recover(ALICE, NEW_KEY), "out_of_bounds");
     let agreed = [(BOB, recover(ALICE, NEW_KEY)), (CAROL, recover(ALICE, NEW_KEY))];
     for (last, key) in [
         ((ALICE, Recovery::Object.body()), ALICE),
@@ -90,6 +94,7 @@ fn an_upgrade_freezes_suspended_members_and_separates_the_right_to_set_rates() {
     chain.ok(COUNCIL, set_status(NOODLE, Status::Active));
     chain.ok(NOODLE, Membership::Leave.body());
     chain.ok(COUNCIL, set_status(NOODLE, Status::Suspended));
+    chain.ok(COUNCIL, set_status(NOODLE, Status::Revoked));
     chain.fails(NOODLE, transfer(BOB, 1), "Suspended");
     chain.fails(FINANCE, set_rate(TEA, PRICES[0], DAY), "no_right");
     chain.ok(TEA, hire(CAROL, Right::Rates, 0));

@@ -60,7 +60,6 @@ fn a_shop_refunds_in_every_open_state_and_a_buyer_withdraws_a_return() {
         (TEA, ship()),
         (ALICE, Step::Receive),
         (ALICE, send_back(&[("mug", 1)])),
-        (TEA, object()),
         (ALICE, Step::WithdrawReturn),
         (ALICE, object()),
     ];
