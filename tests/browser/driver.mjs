@@ -37,7 +37,10 @@ export class User {
   }
 
   static async withWallet(...options) {
-    const wallet = spawn(program, [...config, "wallet", "open", ...options], { stdio: ["ignore", "pipe", "ignore"] });
+    // A party of the devnet uses its own token.
+    const party = /accounts\/(merchant-\d|arbiter|operator)\.key/.exec(options.join(" "))?.[1];
+    const own = party ? ["--config", `${net}/parties/${party}/client.toml`] : config;
+    const wallet = spawn(program, [...own, "wallet", "open", ...options], { stdio: ["ignore", "pipe", "ignore"] });
     process.on("exit", () => wallet.kill());
     const [link] = await once(createInterface(wallet.stdout), "line");
     return Object.assign(await User.at(link), { link });

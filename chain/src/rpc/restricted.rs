@@ -12,7 +12,8 @@ use wmall_chain_api::{
     ParametersView, PlaceView, PreviewView, ProofView, ReportView, SimulationView, Stage, StatusView,
     Subject, Submitted, TokenRole, TransactionView, ValidatorsView,
 };
-use wmall_chain_runtime::members::{Offices, offices};
+use wmall_chain_runtime::members::{MEMBERS, Offices, offices};
+use wmall_chain_runtime::wmall::HANDED_OVER;
 use wmall_chain_runtime::{Audience, Sight, Viewer, audience_of_query, audience_of_supply};
 use wmall_ledger::{
     AccountId, AssetId, Reader, Receipt, Transaction, TransactionId, council, decode, encode,
@@ -62,11 +63,29 @@ impl Restricted {
     }
 
     /// Signatures are not verified in a simulation, so it would reveal the balances of any sender or fee payer.
-    fn check_draft(&self, transaction: &Bytes) -> RpcResult<()> {
+    async fn check_draft(&self, transaction: &Bytes) -> RpcResult<()> {
         let Transaction { unsigned, .. } = decode(&transaction.0).map_err(rejected)?;
         let is_own =
             |id: AccountId| self.viewer.accounts.contains(&id) || id == council() && self.viewer.governs;
-        require(is_own(unsigned.sender) && unsigned.fee_payer.is_none_or(is_own))
+        let sends = is_own(unsigned.sender);
+        let pays = unsigned.fee_payer.is_none_or(is_own);
+        if sends && pays {
+            return Ok(());
+        }
+        let own = *self.viewer.accounts.first().ok_or_else(denied)?;
+        let check = move |api: Api| {
+            let state = api.node.ledger.state();
+            let state = Reader(&*state);
+            let may = || -> Result<bool, wmall_ledger::StateError> {
+                // After the handover, members and seats draft measures. Without fees, a sponsor's balance cannot show.
+                let proposes = unsigned.sender == council()
+                    && state.get(&HANDED_OVER, &())?.is_some()
+                    && (state.get(&MEMBERS, &own)?.is_some() || state.seats()?.key_of(&own).is_some());
+                Ok(proposes && pays || sends && state.parameters()?.fees.fee(1, 1) == 0)
+            };
+            require(may().map_err(unreadable)?)
+        };
+        self.api.run_blocking(check).await
     }
 
     fn check_subject(&self, of: &Subject) -> RpcResult<()> {
@@ -166,7 +185,7 @@ impl ChainApiServer for Restricted {
     }
 
     async fn estimate(&self, transaction: Bytes) -> RpcResult<EstimateView> {
-        self.check_draft(&transaction)?;
+        self.check_draft(&transaction).await?;
         self.api.estimate(transaction).await
     }
 
@@ -175,7 +194,7 @@ impl ChainApiServer for Restricted {
     }
 
     async fn preview(&self, transaction: Bytes) -> RpcResult<PreviewView> {
-        self.check_draft(&transaction)?;
+        self.check_draft(&transaction).await?;
         self.api.preview(transaction).await
     }
 

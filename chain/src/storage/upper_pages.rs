@@ -1,4 +1,4 @@
-//! Caches the top levels of the state trie in memory, because every read passes through them.
+//! Caches the inner pages of the state trie in memory, because every read passes through them.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{PoisonError, RwLock};
@@ -8,6 +8,8 @@ use wmall_ledger::{PageId, Pages, StateError, is_inner};
 /// Number of cached levels: at most 69,905 inner pages, about 50 MiB. In a state of up to 30 million keys,
 /// the leaves are directly below these levels.
 const LEVELS: u8 = 5;
+/// Deeper inner pages are cached up to this number. A table's keys share 32 levels, which every read of it descends.
+const MAX_PAGES: usize = 100_000;
 
 /// A cache of the inner pages near the root of the on-disk state trie, filled as pages are read or written.
 #[derive(Default)]
@@ -16,15 +18,16 @@ pub struct UpperPages(RwLock<HashMap<PageId, Vec<u8>>>);
 impl UpperPages {
     /// Returns a page from the cache, or reads it from `all`.
     pub fn page(&self, id: &PageId, all: &dyn Pages) -> Result<Option<Vec<u8>>, StateError> {
-        if id.depth() >= LEVELS {
-            return all.page(id);
-        }
         if let Some(page) = self.0.read().unwrap_or_else(PoisonError::into_inner).get(id) {
             return Ok(Some(page.clone()));
         }
         let page = all.page(id)?;
         if let Some(page) = page.as_ref().filter(|page| is_inner(page)) {
-            self.0.write().unwrap_or_else(PoisonError::into_inner).insert(*id, page.clone());
+            let mut cached = self.0.write().unwrap_or_else(PoisonError::into_inner);
+            if cached.len() >= MAX_PAGES {
+                cached.retain(|id, _| id.depth() < LEVELS);
+            }
+            cached.insert(*id, page.clone());
         }
         Ok(page)
     }
@@ -32,7 +35,10 @@ impl UpperPages {
     /// Updates the cache with pages that are about to be written to disk.
     pub fn note(&mut self, pages: &BTreeMap<PageId, Option<Vec<u8>>>) {
         let upper = self.0.get_mut().unwrap_or_else(PoisonError::into_inner);
-        for (id, page) in pages.iter().filter(|(id, _)| id.depth() < LEVELS) {
+        for (id, page) in pages {
+            if id.depth() >= LEVELS && !upper.contains_key(id) {
+                continue;
+            }
             match page.as_ref().filter(|page| is_inner(page)) {
                 Some(page) => upper.entry(*id).or_default().clone_from(page),
                 None => drop(upper.remove(id)),

@@ -15,6 +15,7 @@ import { executed, transactionId, type Executed, type Place } from "./receipts.j
 import { QUICK_CALL_MS } from "./rpc.js";
 
 const PAGE = 100;
+const MAX_PARTIAL_PAGES = 100;
 const POLL_MS = 500;
 
 /** An asset's id or symbol. */
@@ -81,12 +82,29 @@ async function readTransaction(peer: Peer, id: string): Promise<Executed> {
   return executed(receipt, { height: Number(header.sequence), position: index }, Number(header.time), unsigned);
 }
 
+/** Whether the token sees all of an entry. Its own part of a batch has no proof. */
+function isWhole(entry: { id: string; transaction: string | null; receipt: string }): boolean {
+  if (entry.transaction) return true;
+  const [first] = decode<Receipt>("Receipt", base64.decode(entry.receipt)).events;
+  return first !== undefined && hex.encode(derive("scheduled", first.data)) === entry.id;
+}
+
 async function readHistory(peer: Peer, subject: object, start: Place, verify: boolean): Promise<HistoryPage> {
-  const from = { height: start.height, index: start.position };
-  const view = await peer.validator.call("history", [subject, from, PAGE], 2 * QUICK_CALL_MS);
+  let from = { height: start.height, index: start.position };
+  let listed;
+  for (let pages = 1; ; pages++) {
+    const all = (await peer.validator.call("history", [subject, from, PAGE], 2 * QUICK_CALL_MS)).entries.slice(0, PAGE);
+    listed = verify ? all.filter(isWhole) : all;
+    if (listed.length > 0 || all.length === 0) break;
+    if (pages === MAX_PARTIAL_PAGES) {
+      throw new WmallError("denied", "the token sees these entries only in part, so they have no proof; pass verify: false");
+    }
+    const { height, index } = all[all.length - 1].place;
+    from = { height, index: index + 1 };
+  }
   // The validator's own `next` has no proof, and could move the cursor past future entries.
   const page: HistoryPage = { entries: [], next: start };
-  for (const { id, place, time_ms, receipt, transaction } of view.entries.slice(0, PAGE)) {
+  for (const { id, place, time_ms, receipt, transaction } of listed) {
     const reported = { height: place.height, position: place.index };
     const entry = verify
       ? await readTransaction(peer, id)

@@ -1,28 +1,15 @@
 //! Keeps a devnet's files apart from those of its user, so that neither `up` nor `down` destroys a key.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use crate::error::{DevnetError, at};
-use crate::layout::Layout;
+use crate::layout::{Layout, require_unused};
 use crate::state::State;
 
 const ACCOUNTS: &str = "accounts";
 /// Lists the files in [`ACCOUNTS`] that the devnet created.
 const OWN_ACCOUNTS: &str = ".devnet-accounts";
-
-/// Rejects paths that already hold something.
-pub(crate) fn require_unused(paths: impl IntoIterator<Item = PathBuf>) -> Result<(), DevnetError> {
-    let is_used = |path: &PathBuf| {
-        path.is_file() || fs::read_dir(path).is_ok_and(|mut entries| entries.next().is_some())
-    };
-    paths.into_iter().find(is_used).map_or(Ok(()), |used| {
-        Err(DevnetError::Plan(format!(
-            "{} already exists and may hold keys; choose another directory",
-            used.display()
-        )))
-    })
-}
 
 pub(crate) fn check_new(root: &Path) -> Result<(), DevnetError> {
     require_unused([ACCOUNTS, "genesis", "rpc/tokens", crate::gateway::ENV_FILE].map(|name| root.join(name)))

@@ -10,7 +10,6 @@ use rustix::process::Signal;
 use schemars::JsonSchema;
 use serde::Serialize;
 use wmall_client::{Client, ClientConfig};
-use wmall_proto::status::NodeState;
 use wmall_proto::{NodeName, PoolName, Scheme, ZoneName};
 use wmall_runtime::ports::Ports;
 
@@ -20,6 +19,7 @@ use crate::files::{rejoin_config, write_cluster};
 use crate::layout::{Layout, NodeKind, NodePlan};
 use crate::process::{Launch, is_running, signal, wait_gone};
 use crate::prometheus;
+use crate::ready::wait_for_nodes;
 use crate::settings::Settings;
 use crate::state::{NodeEntry, State, StateLock};
 
@@ -454,27 +454,6 @@ impl Devnet {
         let logs = self.layout.root().join("logs").display().to_string();
         DevnetError::NotReady { what, seconds: READY.as_secs(), logs }
     }
-}
-
-/// Waits until `data` data nodes are up.
-pub(crate) async fn wait_for_nodes(store: &Client, data: usize, deadline: Instant) -> Result<(), String> {
-    loop {
-        let seen = match store.status().await {
-            Ok(status) => status.nodes.iter().filter(|n| heard(n)).count(),
-            Err(_) => 0,
-        };
-        if seen >= data {
-            return Ok(());
-        }
-        if Instant::now() >= deadline {
-            return Err(format!("only {seen} of {data} data nodes started"));
-        }
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-}
-
-fn heard(node: &wmall_proto::status::NodeStatus) -> bool {
-    node.state == NodeState::Up && node.silent_ms.is_some()
 }
 
 /// Creates the initial pools, unless the cluster already has one. Uses the requested schemes, or else each

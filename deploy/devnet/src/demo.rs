@@ -31,7 +31,7 @@ struct Stored {
 /// directory is kept for its logs.
 pub async fn run(folder: &Path, binary: &Path, files: &[PathBuf], say: Say<'_>) -> Result<(), DevnetError> {
     let started = Instant::now();
-    let is_own = crate::cleanup::require_unused([folder.into()]).is_ok();
+    let is_own = crate::layout::require_unused([folder.into()]).is_ok();
     fs::create_dir_all(folder).map_err(at(folder))?;
     let files = if files.is_empty() { generate(folder)? } else { files.to_vec() };
     say(

@@ -26,7 +26,7 @@ pub fn write_cluster(root: &Path, nodes: &[NodePlan], settings: &Settings) -> Re
     let cluster = ClusterId(wmall_runtime::random::bytes());
     // The CA may have been moved offline. If it is here, `create_authority` rejects the directory.
     if !root.join("ca/ca.key").exists() {
-        crate::cleanup::require_unused(
+        crate::layout::require_unused(
             nodes.iter().map(|node| layout.node(&node.name)).chain([root.join("identities")]),
         )?;
     }

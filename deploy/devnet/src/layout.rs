@@ -138,3 +138,16 @@ pub(crate) fn write(path: &Path, text: Result<String, ConfigError>) -> Result<()
     });
     written.map_err(at(path))
 }
+
+/// Rejects paths that already hold something.
+pub(crate) fn require_unused(paths: impl IntoIterator<Item = PathBuf>) -> Result<(), DevnetError> {
+    let is_used = |path: &PathBuf| {
+        path.is_file() || std::fs::read_dir(path).is_ok_and(|mut entries| entries.next().is_some())
+    };
+    paths.into_iter().find(is_used).map_or(Ok(()), |used| {
+        Err(DevnetError::Plan(format!(
+            "{} already exists and may hold keys; choose another directory",
+            used.display()
+        )))
+    })
+}

@@ -25,6 +25,7 @@ mod merchants;
 mod process;
 mod production;
 mod prometheus;
+mod ready;
 mod settings;
 mod state;
 

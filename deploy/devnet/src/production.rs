@@ -28,7 +28,7 @@ fn add_token(root: &Path, name: &str, role: TokenRole, file: &Path) -> Result<()
 /// Writes the validators' certificate and the operators' tokens, which makes the directory a production devnet.
 pub(crate) fn prepare(root: &Path, nodes: &[NodePlan]) -> Result<(), DevnetError> {
     let directory = root.join("rpc");
-    crate::cleanup::require_unused([directory.clone(), root.join("parties")])?;
+    crate::layout::require_unused([directory.clone(), root.join("parties")])?;
     fs::create_dir_all(&directory).map_err(at(&directory))?;
     let host = |node: &NodePlan| {
         if let NodeKind::Validator { rpc } = node.kind { Some(rpc.ip().to_string()) } else { None }
@@ -58,7 +58,7 @@ pub fn add_party(
     }
     wmall_proto::NodeName::new(name).map_err(|why| DevnetError::Plan(why.to_string()))?;
     let directory = layout.party(name);
-    crate::cleanup::require_unused([directory.join("rpc.token")])?;
+    crate::layout::require_unused([directory.join("rpc.token")])?;
     fs::create_dir_all(&directory).map_err(at(&directory))?;
     let role = if is_staff { TokenRole::Staff(account) } else { TokenRole::Holder(account) };
     add_token(layout.root(), name, role, &directory.join("rpc.token"))?;

@@ -221,6 +221,7 @@ fn point_crosses_to_a_side_chain_and_back_or_is_refunded() {
     let point = cluster.json(&words("asset show POINT"))["id"].as_u64().unwrap();
     assert_eq!([&alice, &relay].map(|user| user.balance(&cluster, point)), [700_000, 100_000]);
 
+    std::fs::remove_dir_all(cluster.folder().join("accounts")).unwrap();
     // No file of the channel keeps another devnet from starting in the same directory.
     for command in ["down", "up --detach --metadata 1 --data 3 --validators 4 --channels 1"] {
         let done =

@@ -13,8 +13,13 @@ pub(super) struct Load {
 
 /// Writes until `stop` is set. Returns the writer's key and its acknowledged transactions, which are all
 /// final.
-async fn write_until(stop: &AtomicBool, client: &ChainClient, least: Stage) -> (KeyFile, BTreeSet<Hex>) {
-    let (key, mut done) = (KeyFile::generate().unwrap(), BTreeSet::new());
+async fn write_until(
+    stop: &AtomicBool,
+    client: &ChainClient,
+    key: KeyFile,
+    least: Stage,
+) -> (KeyFile, BTreeSet<Hex>) {
+    let mut done = BTreeSet::new();
     let body = |n: u64| Record { topic: "load".into(), data: n.to_le_bytes().to_vec() }.body();
     for n in (0..).take_while(|_| !stop.load(Ordering::Relaxed)) {
         // Use a new sender each time, because a block skips a transaction whose nonce is already used.
@@ -47,9 +52,13 @@ impl Load {
         let stop = Arc::new(AtomicBool::new(false));
         let write = |_| {
             let (client, stop) = (client(cluster), stop.clone());
+            let key = KeyFile::generate().unwrap();
+            if wmall_devnet::Layout::new(&cluster.folder()).is_production() {
+                super::assets::decide(cluster, &["permit", &key.account().address()]);
+            }
             std::thread::spawn(move || {
                 let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-                runtime.block_on(write_until(&stop, &client, least))
+                runtime.block_on(write_until(&stop, &client, key, least))
             })
         };
         Self { writers: (0..writers).map(write).collect(), stop }

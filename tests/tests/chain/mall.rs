@@ -108,7 +108,11 @@ fn an_order_is_placed_shipped_partly_returned_and_rated() {
         (130_000, 1)
     );
     assert_eq!(cluster.json(&["order", "address", "1", "--key", &shop.key])["address"], ADDRESS);
-    fails(&noodle, "order address 1", "does not open");
+    fails(&noodle, "order address 1", "may not see");
+    assert_says(
+        &cluster.fails(&["order", "address", "1", &format!("--key={}", noodle.key)]).stderr,
+        "does not open",
+    );
     assert_says(&cluster.fails(&words("order forget 1")).stderr, "not shipped");
 
     fails(&shop, "order ship 1", "wrong_state");

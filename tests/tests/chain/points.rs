@@ -37,7 +37,7 @@ fn a_new_merchant_awards_points_that_are_converted_and_withdrawn() {
     sends(&gateway, &format!("reserve attest {} --amount 300 --reference bank-1", shop.address));
     sends(&shop, "points create CAKE --decimals 1");
     fails(&shop, "settlement deposit --amount 199", "at least 200 POINT");
-    fails(&shop, "settlement deposit --amount 301", "300.0000 POINT of 301.0000 POINT");
+    fails(&shop, "settlement deposit --amount 301", "needs 301.0000 POINT, but the balance is 300.0000");
     sends(&shop, "settlement deposit --amount 250");
     sends(&shop, "exchange rate 0.02");
     fails(&shop, "exchange rate 0.03", "too much");

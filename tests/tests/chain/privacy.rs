@@ -17,7 +17,7 @@ fn a_private_record_reaches_only_members_and_those_it_is_disclosed_to() {
     let run =
         |user: &User, command: &str| cluster.run(&words(&format!("private {command} --key {}", user.key)));
     let fails = |user: &User, command: &str| user.fails(&cluster, &words(&format!("private {command}")));
-    cluster.run(&words("bucket create invoices"));
+    cluster.run(&words("bucket create invoices --undelete 0s"));
     run(&shop, "create invoices --bucket invoices");
     assert_says(&fails(&bank, &format!("put invoices {file}")), "only a member");
     let id = run(&shop, &format!("put invoices {file}")).trim().to_string();
@@ -77,6 +77,7 @@ fn a_certified_holder_pays_and_votes_once_under_a_pseudonym() {
     );
     let sends = |user: &User, command: &str| user.sends(&cluster, &words(&format!("credential {command}")));
     let fails = |user: &User, command: &str| user.fails(&cluster, &words(&format!("credential {command}")));
+    super::assets::decide(&cluster, &["permit", &issuer.address]);
     sends(&issuer, "issuer level region");
     let (from, menu) = (&issuer.address, format!("{} menu", shop.address));
     let [gold, iron] = [(&alice, "gold"), (&bob, "iron")].map(|(holder, level)| {

@@ -45,6 +45,9 @@ fn rotated_and_recovered_keys_keep_the_account_working() {
     assert_says(&alice.fails(cluster, &words("exchange sell TEA --points 5")), "not authorized");
 
     sends(&rotated, &format!("chain recovery guardians {} --delay 1s", guardian.address));
+    let of_guardian = cluster.signer_config(&["--key", &guardian.key]);
+    let show = format!("-c {of_guardian} chain recovery show {} --guardian {}", alice.address, guardian.key);
+    assert!(wmall_tests::wmall(&words(&show)).status.success());
     cluster.run(&["chain", "key", "new", &cluster.path("alice-3"), "--account", &alice.address]);
     let recovered = User::of(cluster, cluster.path("alice-3"));
     sends(&guardian, &format!("chain recovery request {} {}", alice.address, recovered.public_key));
@@ -53,6 +56,7 @@ fn rotated_and_recovered_keys_keep_the_account_working() {
     });
     sends(&shop, &format!("chain allowance grant {} --units 300", alice.address));
     sends(&recovered, "exchange sell TEA --points 5");
+    sends(&recovered, &format!("exchange sell TEA --points 5 --sponsor {}", shop.key));
 
     let shop = rotate(&shop, "shop-2");
     let [numbers, secret] = ["numbers", "secret"].map(|name| cluster.path(name));

@@ -19,7 +19,7 @@ use crate::state::Overlay;
 /// From protocol 4 on, a block with transactions gives users' actions this much work, and more for each transaction. A
 /// backlog thus takes a bounded share of a busy chain.
 const MIN_WORK: u64 = 32 << 10;
-const WORK_PER_TRANSACTION: u64 = 1024;
+const WORK_PER_TRANSACTION: u64 = 512;
 
 impl Execution<'_> {
     /// Runs the actions that are due, up to [`DUE_AT_ONCE`] and half of the block's work. Returns their receipts.

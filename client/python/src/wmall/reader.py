@@ -17,6 +17,7 @@ from .receipts import Executed, Place, executed, transaction_id
 from .rpc import QUICK_CALL_S, to_bytes
 
 _PAGE = 100
+_MAX_PARTIAL_PAGES = 100
 _POLL_S = 0.5
 _START = Place()
 
@@ -91,11 +92,30 @@ def _read_transaction(id: str, peer: Peer) -> Executed:
     return executed(receipt, Place(header["sequence"], proof["index"]), header["time"], unsigned)
 
 
-def _read_history(subject: dict[str, str], start: Place, verify: bool, peer: Peer) -> HistoryPage:
+def _list_history(subject: dict[str, str], start: Place, verify: bool, peer: Peer) -> list[Any]:
+    """Returns the next entries. With `verify`, it passes over those that the token sees only in part."""
     place = {"height": start.height, "index": start.position}
-    view = peer.validator.call("history", subject, place, _PAGE, timeout=2 * QUICK_CALL_S)
+    for _ in range(_MAX_PARTIAL_PAGES):
+        view = peer.validator.call("history", subject, place, _PAGE, timeout=2 * QUICK_CALL_S)
+        listed = view["entries"][:_PAGE]
+        whole = [entry for entry in listed if not verify or not _is_partial(entry)]
+        if whole or not listed:
+            return whole
+        place = {"height": listed[-1]["place"]["height"], "index": listed[-1]["place"]["index"] + 1}
+    raise WmallError("denied", "the token sees these entries only in part, so they have no proof; pass verify=False")
+
+
+def _is_partial(entry: Any) -> bool:
+    """A whole entry has its transaction, or starts with the event from which a scheduled action's id derives."""
+    if entry["transaction"]:
+        return False
+    events = decode("Receipt", to_bytes(entry["receipt"]))["events"]
+    return not events or derive("scheduled", events[0]["data"]).hex() != str(entry["id"])
+
+
+def _read_history(subject: dict[str, str], start: Place, verify: bool, peer: Peer) -> HistoryPage:
     entries: list[Executed] = []
-    for entry in view["entries"][:_PAGE]:
+    for entry in _list_history(subject, start, verify, peer):
         if verify:
             found = _read_transaction(str(entry["id"]), peer)
         else:
@@ -218,6 +238,7 @@ class Reader:
         """Returns an account's transactions from `start` on, or with `scheduled` its scheduled actions.
 
         Each entry is proven unless `verify` is false. A validator can omit entries; balances are always complete.
+        A batch that a holder's or staff token sees only in part has no proof, so it appears only without `verify`.
         """
         subject = {"scheduled" if scheduled else "account": parse_account(account).hex()}
         return self._network.inquire(partial(_read_history, subject, Place(*start), verify))

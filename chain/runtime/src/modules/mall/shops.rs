@@ -89,5 +89,7 @@ pub(super) fn replace_key(context: &mut Context<'_, '_>, notice: &crate::keys::K
     let Ok(mut shop) = load(context, &notice.account) else { return };
     shop.terms.address_key = notice.address_key.unwrap_or_default();
     shop.is_open &= notice.address_key.is_some() || shop.terms.address_bucket.is_empty();
+    // The terms may be those of a thief.
+    shop.is_open &= !members::is_suspended(context, &notice.account);
     context.put(&SHOPS, &notice.account, &shop);
 }

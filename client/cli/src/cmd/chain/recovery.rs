@@ -60,6 +60,9 @@ pub(crate) enum RecoveryCommand {
         /// Address of the account, or its key file.
         #[arg(value_parser = parse_account)]
         account: AccountOf,
+        /// Your own address or key file, if you ask as one of its guardians.
+        #[arg(long, value_parser = parse_account)]
+        guardian: Option<AccountOf>,
     },
 }
 
@@ -124,8 +127,21 @@ fn describe(Protection { guardians, requests, .. }: &Protection) -> String {
 
 pub(super) async fn run(context: &Context, chain: &ChainClient, command: RecoveryCommand) -> Outcome {
     let (act, args) = match command {
-        RecoveryCommand::Show { account } => {
-            return context.format.print(&chain.protection(&id_of(account)?).await?, describe);
+        RecoveryCommand::Show { account, guardian } => {
+            let account = id_of(account)?;
+            let query =
+                json!({ "guarded": { "account": account, "guardian": guardian.map(id_of).transpose()? } });
+            let protection = match chain.protection(&account).await {
+                Err(refused @ wmall_client::ChainError::Refused(_)) => {
+                    let guarded: Option<Protection> =
+                        chain.query_as("recovery", query).await.unwrap_or_default();
+                    guarded.ok_or_else(|| {
+                        Failure::from(refused).hint("a guardian adds --guardian with its own address")
+                    })?
+                }
+                own => own?,
+            };
+            return context.format.print(&protection, describe);
         }
         RecoveryCommand::Decide { account, new_key, out } => {
             return propose(context, chain, Act::Recover { account, key: new_key.0 }.body(), &out).await;

@@ -102,7 +102,8 @@ impl SecretArgs {
         self.given(key)?.filter(|secret| secret.fingerprint() == program.fingerprint).ok_or_else(|| {
             let why = match &self.member_secret {
                 Some(file) => format!("{} is not this merchant's member secret", file.display()),
-                None => "member numbers need the merchant's key or its member secret".into(),
+                None => "member numbers need the merchant's key or its member secret, and after `points rotate-secret` \
+                         the new secret".into(),
             };
             Failure::check("wrong_secret", why).hint(
                 "the merchant saves the secret with `wmall points secret`; pass it with --member-secret",

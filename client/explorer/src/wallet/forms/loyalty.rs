@@ -33,7 +33,10 @@ async fn own_points(form: &mut Dialog<'_>) -> Result<Program> {
 }
 
 fn require_own_key(form: &mut Dialog<'_>) -> Result<()> {
-    let denied = denied("only the merchant's own key manages its staff", "Open the wallet with that key.");
+    let denied = denied(
+        "only the merchant's own key manages its staff and its return period",
+        "Open the wallet with that key.",
+    );
     if merchant(form)? == form.key.account() { Ok(()) } else { Err(denied) }
 }
 

@@ -192,3 +192,8 @@ pub(super) fn dismiss(context: &mut Context<'_, '_>, merchant: &Member, account:
     emit(context, NAME, &Event::Staff { merchant: merchant.account, account, right: None });
     release_permit(context, &account)
 }
+
+/// Whether an account is a suspended member's, even if the council has replaced its key. False before protocol 4.
+pub(crate) fn is_suspended(context: &Context<'_, '_>, account: &AccountId) -> bool {
+    context.protocol() >= 4 && member(context, account).is_ok_and(|member| member.status == Status::Suspended)
+}

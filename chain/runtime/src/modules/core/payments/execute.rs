@@ -7,6 +7,7 @@ use super::error::Error;
 use super::parameters::MAX_HOLD_DAYS;
 use super::state::{MAX_REFERENCE, REFERENCE_RULE, REFERENCES, Referenced};
 use crate::issuers::check_issuer;
+use crate::members::is_suspended;
 use crate::modules::prelude::*;
 
 /// Executes an action, and returns the id of the hold that it places.
@@ -41,6 +42,15 @@ pub(super) fn apply(act: &Act, context: &mut Context<'_, '_>) -> Outcome<Option<
                 units,
                 until_ms,
             })?));
+        }
+        // Only a key from the council can act for a suspended member. It takes back what a thief has reserved.
+        Act::Void { hold } if is_suspended(context, &sender) && context.hold(hold)?.payer == sender => {
+            context.void(hold)?
+        }
+        Act::Capture { hold, .. }
+            if context.protocol() >= 4 && is_suspended(context, &context.hold(hold)?.payer) =>
+        {
+            return Err(Fault::Suspended.into());
         }
         Act::Capture { hold, .. } | Act::Void { hold } if context.hold(hold)?.payee != sender => {
             return Err(Error::NotPayee.into());

@@ -14,6 +14,8 @@ pub(crate) enum Query {
     Protection(AccountId),
     /// The keys that sign for an account, and how many of them must. It is null for an unused account.
     Signers(AccountId),
+    /// Like `protection`, for one of the account's guardians or, without one, for the council. It is null for others.
+    Guarded { account: AccountId, guardian: Option<AccountId> },
 }
 
 /// The keys that sign for an account.
@@ -38,7 +40,7 @@ impl From<Account> for Signers {
 #[serde(untagged)]
 #[schemars(rename = "RecoveryResponse")]
 pub(crate) enum Response {
-    Protection(Protection),
+    Protection(Option<Protection>),
     Signers(Option<Signers>),
 }
 
@@ -48,6 +50,7 @@ impl ModuleQuery for Query {
     fn audience(&self) -> Audience {
         match *self {
             Self::Protection(account) => Audience::Account(account),
+            Self::Guarded { guardian, .. } => guardian.map_or(Audience::Governance, Audience::Account),
             Self::Signers(_) => Audience::Everyone,
         }
     }
@@ -55,7 +58,16 @@ impl ModuleQuery for Query {
     fn run(self, state: Reader<'_>) -> Read<Response> {
         Ok(match self {
             Self::Protection(account) => {
-                Response::Protection(state.get(&PROTECTIONS, &account)?.unwrap_or_default())
+                Response::Protection(Some(state.get(&PROTECTIONS, &account)?.unwrap_or_default()))
+            }
+            Self::Guarded { account, guardian } => {
+                let protection = state.get(&PROTECTIONS, &account)?.unwrap_or_default();
+                let is_member = state.get(&crate::members::MEMBERS, &account)?.is_some();
+                Response::Protection(
+                    guardian
+                        .map_or(is_member, |guardian| protection.guardians.accounts.contains(&guardian))
+                        .then_some(protection),
+                )
             }
             Self::Signers(account) => Response::Signers(state.account(&account)?.map(Into::into)),
         })

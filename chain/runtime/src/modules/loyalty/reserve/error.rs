@@ -40,4 +40,7 @@ errors! {
     NotInDefault = 1011, "not_in_default",
         "the merchant is neither revoked nor overdue with its deposit",
         "`wmall points show` shows the merchant's standing";
+    AlreadyPaid = 1012, "already_paid",
+        "the gateway has already recorded this withdrawal as paid",
+        "send the money once, if that has not happened yet";
 }

@@ -19,6 +19,8 @@ const ATTESTATIONS: Table<(AccountId, String), (AccountId, u64, u64)> =
     Table::new(RESERVE_MODULE, "attestations");
 /// The POINT that holders burnt before protocol 4. Its backing remains.
 pub(super) const BURNT: Table<(), u64> = Table::new(RESERVE_MODULE, "burnt");
+/// The withdrawals that each gateway has paid, so that a retry can tell them from expired ones. Needs protocol 4.
+const PAID: Table<(u32, u64), ()> = Table::new(RESERVE_MODULE, "paid");
 
 /// The money that a gateway holds for POINT. Amounts are in units of POINT.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
@@ -151,7 +153,11 @@ pub(super) fn remove(
 pub(super) fn decide(context: &mut Context<'_, '_>, id: u64, is_paid: bool) -> Outcome {
     let gateway = members::member(context, &context.sender)?;
     if is_paid && context.protocol() >= 4 {
+        if context.get(&PAID, &(gateway.id, id)).is_some() {
+            return Err(Error::AlreadyPaid.into());
+        }
         gateway.check(Role::Gateway)?;
+        context.put(&PAID, &(gateway.id, id), &());
     }
     let gateway = gateway.id;
     let Withdrawal { units, fee, .. } =

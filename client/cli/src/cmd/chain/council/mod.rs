@@ -290,7 +290,7 @@ async fn draft(chain: &ChainClient, body: Body, lane: u8) -> Outcome<Transaction
                 invalid_draft(Labels::render(chain, |style| why.render(style)).await).hint(why.result().hint)
             );
         }
-        // Any member may draft a measure, but only the council's tokens may simulate one.
+        // Anyone may draft a decision, but not every token may simulate one.
         Err(PlanError::Send(wmall_client::SendError {
             error: why @ wmall_client::ChainError::Refused(_),
             ..

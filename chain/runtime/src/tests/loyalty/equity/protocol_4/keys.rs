@@ -1,6 +1,7 @@
 //! Lost and stolen keys, and mistakes.
 
 use super::*;
+use crate::payments::Act as Payment;
 use crate::private::{self, READERS};
 
 fn recover(who: u8, key: u8) -> Body {
@@ -70,6 +71,17 @@ fn a_suspension_stops_a_thief_until_the_council_replaces_the_key() {
         chain.ok(TEA, body);
     }
     chain.ok(CAROL, recover(TEA, CAROL));
+    chain.ok(
+        TEA,
+        Payment::Hold {
+            asset: POINT,
+            to: account(CAROL),
+            units: 7,
+            duration_ms: 9 * DAY,
+            note: Default::default(),
+        }
+        .body(),
+    );
     chain.ok(COUNCIL, set_status(TEA, Status::Suspended));
     chain.ok(COUNCIL, recover(TEA, NEW_KEY));
     chain.fails(TEA, Recovery::Object.body(), "Suspended");
@@ -80,6 +92,8 @@ fn a_suspension_stops_a_thief_until_the_council_replaces_the_key() {
     [MINUTE, HOUR].into_iter().for_each(|ms| chain.pass(ms));
     assert_eq!([chain.has(CAROL, POINT), chain.has(ALICE, WMALL)], [0, 0]);
     chain.pass(3 * DAY);
+    chain.fails(CAROL, Payment::Capture { hold: 2, units: 7 }.body(), "suspended");
+    assert_eq!(chain.outcome(TEA, NEW_KEY, Payment::Void { hold: 2 }.body()), "ok");
     let undo = record(TEA, "undo", Change::Reverse { sale: "gift".into(), units: None });
     assert_eq!(chain.outcome(TEA, NEW_KEY, undo), "ok");
     chain.fails(CAROL, recover(TEA, CAROL), "not_guardian");
@@ -145,4 +159,6 @@ fn an_attestation_is_corrected_and_a_revoked_gateways_money_moves() {
     [set_status(GATEWAY, Status::Revoked), moved].into_iter().for_each(|body| chain.ok(COUNCIL, body));
     chain
         .ok(ALICE, Reserve::Withdraw { gateway: account(DAVE), units: 5000, reference: "out".into() }.body());
+    chain.ok(DAVE, Reserve::Pay { withdrawal: 1 }.body());
+    chain.fails(DAVE, Reserve::Pay { withdrawal: 1 }.body(), "already_paid");
 }
