@@ -7,7 +7,7 @@ import { base64, hex } from "@scure/base";
 import { parseAccount, parseId } from "./addresses.js";
 import { decode, derive, encode } from "./codec.js";
 import { WmallError, check } from "./errors.js";
-import { TABLES, type Checkpoint, type PointsCard, type Tables, type Unsigned } from "./generated.js";
+import { TABLES, type Checkpoint, type PointsCard, type Receipt, type Tables, type Unsigned } from "./generated.js";
 import type { MemberSecret } from "./keys.js";
 import { provenPage, provenValue } from "./merkle.js";
 import type { Network, Peer } from "./network.js";

@@ -112,3 +112,28 @@ fn the_python_and_typescript_packages_work_outside_the_checkout() {
         assert_eq!(cluster.json(&["order", "address", order, "--key", &key])["address"], "1 Café Row");
     }
 }
+
+#[test]
+#[ignore = "test-all: needs Python and Node.js"]
+fn both_packages_work_with_a_holders_token_and_a_rotated_key() {
+    let cluster = &super::points::up_in_production(&["1"]);
+    let installed = Installed::new(cluster);
+    let alice = User::new(cluster, "alice");
+    let shop = KeyFile::load(User::of_devnet(cluster, "merchant-1").key.as_ref()).unwrap();
+    let batch = wmall_chain_runtime::assets::Act::Transfer {
+        asset: wmall_ledger::AssetId(1),
+        outputs: vec![(alice.id(), 9), (shop.account(), 1)],
+    };
+    let paid =
+        tokio::runtime::Runtime::new().unwrap().block_on(client(cluster).act(&shop, batch.body())).unwrap();
+    wait_for_receipt(cluster, &serde_json::json!({ "height": paid.header.sequence.0 }));
+    let key = cluster.path("rotated");
+    alice.sends(cluster, &["chain", "key", "rotate", "-O", &key]);
+    let token = cluster.signer_config(&["--key", &key]).replace("client.toml", "rpc.token");
+    let authority = cluster.path("net/rpc/rpc.pem");
+    let printed = installed.shell(&format!(
+        r#"export WMALL_KEY={key} WMALL_TOKEN=$(cat {token}) WMALL_CA={authority}
+cp "$REPOSITORY"/tests/sdk/holder.* . && python holder.py && NODE_EXTRA_CA_CERTS=$WMALL_CA node holder.mjs"#
+    ));
+    assert_eq!(printed, "1 partial\n1 partial\n");
+}

@@ -177,19 +177,9 @@ impl Shown {
     /// Returns the rows of the points: their smallest units as the count, and then their value.
     fn points(&self) -> Vec<Vec<String>> {
         let Some(owed) = self.liability else { return Vec::new() };
-        let units = [
-            ("opening", owed.opening),
-            ("awarded", owed.awarded),
-            ("bought", owed.bought),
-            ("redeemed", owed.redeemed),
-            ("sold", owed.sold),
-            ("reversed", owed.reversed),
-            ("burnt", owed.burnt),
-            ("closing", owed.closing),
-            ("pending", owed.pending),
-        ];
-        let units =
-            units.map(|(item, units)| vec![format!("units_{item}"), units.to_string(), String::new()]);
+        let units = owed
+            .movements()
+            .map(|(item, units)| vec![format!("units_{item}"), units.to_string(), String::new()]);
         let values = [("liability", owed.value), ("cover", owed.cover)]
             .map(|(item, units)| vec![item.into(), String::new(), point(units)]);
         units.into_iter().chain(values).collect()

@@ -4,7 +4,7 @@ use serde_json::json;
 use wmall_chain_runtime::Audience;
 use wmall_chain_runtime::members::{Right, Staff};
 use wmall_chain_runtime::points::Program;
-use wmall_chain_runtime::settlement::{Deposit, Line, Period, Statement};
+use wmall_chain_runtime::settlement::{Deposit, Liability, Line, Period, Statement};
 use wmall_ledger::AccountId;
 use wmall_pages::{Block, Cell, Document};
 use wmall_runtime::clock::now_ms;
@@ -184,11 +184,14 @@ pub(crate) async fn statements(visit: &Visit<'_>, merchant: AccountId, query: &P
     );
     let older =
         Block::Links((first > 1).then(|| ("older", format!("{path}?before={first}"))).into_iter().collect());
+    let points =
+        movements(visit, &merchant, json!({ "liability": { "merchant": merchant, "at_ms": now_ms() } }))
+            .await;
     let facts =
         Block::Facts(vec![("opened", cells::time(open.from_ms)), ("closes", cells::time(open.until_ms))]);
     let proof = Block::Links(vec![("proof_file", format!("/assets/{}/proof", program.asset))]);
     Ok(page
-        .section(&format!("Open statement {}", open.number), [facts, lines(&open), proof])
+        .section(&format!("Open statement {}", open.number), [facts, lines(&open), points, proof])
         .section("Closed statements", [table, older]))
 }
 
@@ -215,6 +218,12 @@ pub(crate) async fn closed(visit: &Visit<'_>, merchant: AccountId, period: u32) 
 
 pub(crate) async fn statement(visit: &Visit<'_>, merchant: AccountId, period: u32) -> Result<Document> {
     let statement = closed(visit, merchant, period).await?;
+    let points = movements(
+        visit,
+        &merchant,
+        json!({ "closed_liability": { "merchant": merchant, "period": period } }),
+    )
+    .await;
     let address = merchant.address();
     let is_own = visit.viewer.may_see(Audience::Account(merchant));
     let mut facts = vec![
@@ -241,5 +250,21 @@ pub(crate) async fn statement(visit: &Visit<'_>, merchant: AccountId, period: u3
     Ok(Document::new(format!("Statement {period} of {}", visit.names.who(&merchant)))
         .tabs(if is_own { tabs(visit, &merchant) } else { Vec::new() })
         .section("", [Block::Facts(facts), Block::Links(links)])
-        .section("Movements of the deposit", [lines(&statement.period)]))
+        .section("Movements of the deposit", [lines(&statement.period)])
+        .section("Movements of the points", [points]))
+}
+
+/// Returns a statement's movements of points. Arbiters, and chains before protocol 4, get an empty table.
+async fn movements(visit: &Visit<'_>, merchant: &AccountId, query: serde_json::Value) -> Block {
+    let owed: Option<Liability> = visit.query("settlement", query).await.unwrap_or_default();
+    let rows =
+        owed.filter(|_| visit.viewer.may_see(Audience::Account(*merchant))).into_iter().flat_map(|owed| {
+            let points = owed
+                .movements()
+                .map(|(item, units)| [Cell::text(item), Cell::text(visit.names.points(merchant, units))]);
+            let values = [("liability", owed.value), ("required cover", owed.cover)]
+                .map(|(item, units)| [Cell::text(item), cells::point(units)]);
+            points.into_iter().chain(values)
+        });
+    Block::table(("movements", "No movements of points are shown."), ["points", "amount"], rows)
 }

@@ -117,6 +117,23 @@ pub struct Liability {
     pub claim_until_ms: Option<u64>,
 }
 
+impl Liability {
+    /// Returns the quantities of points with their names, in the order of a statement.
+    pub fn movements(&self) -> [(&'static str, u64); 9] {
+        [
+            ("opening", self.opening),
+            ("awarded", self.awarded),
+            ("bought", self.bought),
+            ("redeemed", self.redeemed),
+            ("sold", self.sold),
+            ("reversed", self.reversed),
+            ("burnt", self.burnt),
+            ("closing", self.closing),
+            ("pending", self.pending),
+        ]
+    }
+}
+
 /// Returns the liability of the open statement.
 pub(super) fn liability(state: &impl Source, merchant: &AccountId, now_ms: u64) -> Read<Liability> {
     let Some(program) = state.entry(&PROGRAMS, merchant)? else { return Ok(Liability::default()) };

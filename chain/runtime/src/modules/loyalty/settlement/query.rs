@@ -1,8 +1,10 @@
 //! Queries of the settlement module.
 
-use super::liability::{Liability, liability};
+use super::liability::{LIABILITIES, Liability, liability};
 use super::sales::SALES_LINES;
-use super::state::{DEPOSITS, DISPUTES, Deposit, Line, SHORTFALLS, STATEMENTS, Statement};
+use super::state::{
+    DEPOSITS, DISPUTES, Deposit, Line, SHORTFALLS, STATEMENTS, Statement, statement_position,
+};
 use crate::members::MEMBERS;
 use crate::modules::prelude::*;
 
@@ -32,6 +34,8 @@ pub(crate) enum Query {
     Liability { merchant: AccountId, at_ms: u64 },
     /// Like `liability`, for anyone. The movements are 0.
     Cover { merchant: AccountId, at_ms: u64 },
+    /// A merchant's points in a closed statement. It is null if that closed before protocol 4.
+    ClosedLiability { merchant: AccountId, period: u32 },
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -50,9 +54,10 @@ impl ModuleQuery for Query {
     fn audience(&self) -> Audience {
         match *self {
             Self::Cover { .. } | Self::Deposit(_) => Audience::Everyone,
-            Self::Statements { merchant, .. } | Self::Sales(merchant) | Self::Liability { merchant, .. } => {
-                Audience::Account(merchant)
-            }
+            Self::Statements { merchant, .. }
+            | Self::Sales(merchant)
+            | Self::ClosedLiability { merchant, .. }
+            | Self::Liability { merchant, .. } => Audience::Account(merchant),
             Self::Disputes => Audience::Governance,
         }
     }
@@ -88,6 +93,9 @@ impl ModuleQuery for Query {
                     ..Liability::default()
                 };
                 Response::Liability((state.protocol()?.0 >= 4).then_some(public))
+            }
+            Self::ClosedLiability { merchant, period } => {
+                Response::Liability(state.get(&LIABILITIES, &statement_position(id(&merchant)?, period))?)
             }
             Self::Disputes => {
                 let open = state.scan(&DISPUTES, 0..=u128::MAX, PAGE)?;

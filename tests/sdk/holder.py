@@ -1,0 +1,14 @@
+"""Pays and reads the history with a holder's token. The account has received part of one batch."""
+
+from os import environ as env
+
+from wmall import Client, Key
+
+validators = env["WMALL_VALIDATORS"].split(",")
+chain = Client(validators, env["WMALL_CHAIN"], token=env["WMALL_TOKEN"], ca_file=env["WMALL_CA"])
+key = Key.load(env["WMALL_KEY"])
+for _ in range(2):
+    chain.transfer(key, key.address, "POINT", 1, reference="python")
+assert chain.balance(key.address, "POINT") == 9
+proven, listed = (chain.history(key.address, verify=verify).entries for verify in (True, False))
+print([entry.id for entry in listed].index(proven[0].id), "partial")
