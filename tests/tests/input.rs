@@ -135,7 +135,7 @@ fn a_transaction_that_cannot_succeed_says_why_and_is_not_sent() {
     let transfer = ["chain", "transfer", "--key", &key, &payee, "7"];
     let simulated = fails(&transfer);
     assert!(
-        simulated.expect(1, "no_effect").stderr.contains("insufficient balance: has 5, needs 7"),
+        simulated.expect(1, "no_effect").stderr.contains("0.07 POINTS, but the balance is 0.05"),
         "{simulated:?}"
     );
     let large = cluster.write("large", &bytes(1, 70_000));

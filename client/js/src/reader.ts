@@ -7,7 +7,7 @@ import { base64, hex } from "@scure/base";
 import { parseAccount, parseId } from "./addresses.js";
 import { decode, derive, encode } from "./codec.js";
 import { WmallError, check } from "./errors.js";
-import { TABLES, type Checkpoint, type PointsCard, type Receipt, type Tables, type Unsigned } from "./generated.js";
+import { TABLES, type Checkpoint, type PointsCard, type Tables, type Unsigned } from "./generated.js";
 import type { MemberSecret } from "./keys.js";
 import { provenPage, provenValue } from "./merkle.js";
 import type { Network, Peer } from "./network.js";
@@ -85,7 +85,7 @@ async function readTransaction(peer: Peer, id: string): Promise<Executed> {
 /** Whether the token sees all of an entry. Its own part of a batch has no proof. */
 function isWhole(entry: { id: string; transaction: string | null; receipt: string }): boolean {
   if (entry.transaction) return true;
-  const [first] = decode<Receipt>("Receipt", base64.decode(entry.receipt)).events;
+  const [first] = decode("Receipt", base64.decode(entry.receipt)).events;
   return first !== undefined && hex.encode(derive("scheduled", first.data)) === entry.id;
 }
 

@@ -48,6 +48,8 @@ fn forget_as_writer(cluster: &Cluster) {
     let (mut config, mut chain) =
         (read(file.as_ref()), read(&cluster.folder().join("client.toml"))["chain"].clone());
     chain["genesis"] = cluster.folder().join("genesis").display().to_string().into();
+    chain["access"]["authorities"] = cluster.path("net/rpc/rpc.pem").into();
+    chain["access"]["token"] = cluster.path("net/rpc/auditor.token").into();
     config.insert("chain".into(), chain);
     std::fs::write(&file, config.to_string()).unwrap();
     let output = wmall_tests::wmall(&["--config", &file, "order", "forget", "1"]);

@@ -9,7 +9,7 @@ use super::*;
 #[test]
 fn a_private_record_reaches_only_members_and_those_it_is_disclosed_to() {
     const CANARY: &str = "canary-in-a-private-record";
-    let cluster = Cluster::up_with(&words("--metadata 1 --data 3 --production"));
+    let cluster = Cluster::up_with(&words("--metadata 1 --data 3 --validators 4"));
     let ([shop, bank], file) = (
         ["shop", "bank"].map(|name| User::sponsored(&cluster, name)),
         cluster.write("invoice", CANARY.as_bytes()),
@@ -17,7 +17,7 @@ fn a_private_record_reaches_only_members_and_those_it_is_disclosed_to() {
     let run =
         |user: &User, command: &str| cluster.run(&words(&format!("private {command} --key {}", user.key)));
     let fails = |user: &User, command: &str| user.fails(&cluster, &words(&format!("private {command}")));
-    cluster.run(&words("bucket create invoices --undelete 0s"));
+    cluster.run(&words("bucket create invoices"));
     run(&shop, "create invoices --bucket invoices");
     assert_says(&fails(&bank, &format!("put invoices {file}")), "only a member");
     let id = run(&shop, &format!("put invoices {file}")).trim().to_string();
