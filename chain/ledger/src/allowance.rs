@@ -1,14 +1,16 @@
 //! Allowances, with which accounts without a permit use a restricted chain from protocol 4 on.
 //!
 //! A transaction uses one unit for each state key that it adds, and one for each [`WORK_UNIT`] of work. An account that
-//! is in the state has the full [`ALLOWANCE`] until it has an entry here. Only a transaction with a fee or a permit creates
-//! units: it refills those whom it pays or appoints. Any other transaction shares its payer's units with them.
+//! is in the state has the full [`ALLOWANCE`] until it has an entry here. A transaction with a fee or a permit, or a free
+//! system transaction, refills the accounts that it pays or appoints. Any other transaction shares its payer's units with
+//! those accounts.
 
 use std::collections::BTreeSet;
 
 use bincode::{Decode, Encode};
 use wmall_rbft::Time;
 
+use crate::DAY_MS;
 use crate::block::Event;
 use crate::events::LedgerEvent;
 use crate::fault::Fault;
@@ -26,7 +28,6 @@ pub const MAX_EXEMPTIONS: u8 = 16;
 pub(crate) const EXEMPT_UNITS: u64 = 16;
 /// The most that a transaction without a permit passes on to one account.
 const MAX_SHARE: u64 = 32;
-const DAY_MS: u64 = 86_400_000;
 
 /// The parameter that sets a full allowance.
 pub const ALLOWANCE: ModuleParameter = ModuleParameter {

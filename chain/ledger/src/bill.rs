@@ -63,7 +63,8 @@ impl<'a> Bill<'a> {
         let lacks_permit = price.is_some_and(|price| lacks_permit(state, &rules, &payer, price.least));
         let allowance =
             if lacks_permit && rules.has_allowances() { Allowance::of(state, &payer) } else { None };
-        let work_fee = if rules.protocol >= 4 && price.is_some() { rules.fees.fee(256, 0) } else { 0 };
+        let work_fee =
+            if rules.protocol >= 4 && price.is_some() { rules.fees.of_plain_transfer() } else { 0 };
         let price = price.unwrap_or(Price { rule: FeeRule::FREE, least: 0 });
         let funds = if work_fee > 0 { money::holding(state, &payer, rules.fees.asset).balance } else { 0 };
         let affordable =
@@ -106,13 +107,18 @@ impl<'a> Bill<'a> {
         allowance.after(units, exemption, self.now)
     }
 
-    /// Returns the most work that the payer can pay for.
+    /// Returns the most work that the payer can pay for. Where only new state keys have a fee, work has no price, so the
+    /// allowance limits it.
     pub(crate) fn max_work(&self) -> u64 {
         let limited = self.allowance.filter(|own| self.after(*own, TRANSACTION_WORK / WORK_UNIT).is_err());
         let units = limited.map_or(self.affordable, |own| {
             own.left.max(self.after(own, allowance::EXEMPT_UNITS).map_or(0, |_| allowance::EXEMPT_UNITS))
         });
         units.saturating_mul(WORK_UNIT).saturating_add(WORK_UNIT - 1).min(TRANSACTION_WORK)
+    }
+
+    fn fee_for(&self, work: u64) -> u64 {
+        self.work_fee.saturating_mul(work / WORK_UNIT)
     }
 
     fn use_allowance(&self, state: &mut Overlay<'_>, mut after: Allowance, appointed: &[AccountId]) {
@@ -136,7 +142,7 @@ impl<'a> Bill<'a> {
         })?;
         let leaves = state.new_leaves();
         let work = ran.work / WORK_UNIT;
-        let fee = self.price.rule.fee(bytes, leaves).saturating_add(self.work_fee.saturating_mul(work));
+        let fee = self.price.rule.fee(bytes, leaves).saturating_add(self.fee_for(ran.work));
         match self.allowance {
             _ if fee > self.unsigned.max_fee => return Err(FEE_TOO_LOW),
             _ if fee > 0 || !self.lacks_permit => {
@@ -163,6 +169,6 @@ impl<'a> Bill<'a> {
             let units = state.new_leaves().saturating_add(work / WORK_UNIT).saturating_add(self.proof_units);
             self.use_allowance(state, self.after(before, units).unwrap_or(before.emptied()), &[]);
         }
-        self.price.least.saturating_add(self.work_fee.saturating_mul(work / WORK_UNIT))
+        self.price.least.saturating_add(self.fee_for(work))
     }
 }

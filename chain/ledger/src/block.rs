@@ -145,7 +145,7 @@ pub enum Skipped {
     /// The block had used up its work. The transaction can execute in a later block.
     #[error("the block had no work left")]
     BlockFull,
-    /// The sender or the fee payer is frozen.
+    /// The sender or the fee payer is suspended.
     #[error("{}", Fault::Suspended)]
     Suspended,
 }

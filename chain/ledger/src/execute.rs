@@ -16,7 +16,7 @@ use crate::bill::{Bill, FEE_TOO_LOW, Price};
 use crate::block::{Block, Event, Header, Outcome, Receipt, ReceiptRoots, Skipped};
 use crate::codec::length;
 use crate::context::{Authority, BLOCK_WORK, Call, Context, GOV_MODULE, Ran, signed_for};
-use crate::due::{self};
+use crate::due;
 use crate::events::LedgerEvent;
 use crate::fault::Fault;
 use crate::fees::FeeRule;
@@ -33,7 +33,7 @@ use crate::seats::Seats;
 use crate::state::{Overlay, State, StateError, Writes, hash_writes};
 use crate::table::Table;
 use crate::transaction::{Body, MAX_VALID_MS, Transaction, Unsigned};
-use crate::{accrual, supply};
+use crate::{DAY_MS, accrual, supply};
 
 /// Number of free system transactions per day for each validator and for the council.
 pub const FREE_ACTS: u32 = 64;
@@ -43,7 +43,6 @@ pub const FREE_ACTS: u32 = 64;
 pub const FREE_GOV_ACTS: u32 = 9000;
 /// Largest payload that counts towards [`FREE_GOV_ACTS`]. An answer that names every candidate fits.
 const MAX_GOV_BYTES: usize = 4096;
-const DAY_MS: u64 = 86_400_000;
 
 /// The day of each account's last free transaction in the module `gov`, and its count on that day.
 const GOV_ACTS: Table<AccountId, (u64, u32)> = Table::new(0, "free-gov-acts");
@@ -224,7 +223,8 @@ impl Execution<'_> {
         if payer != unsigned.sender {
             signed_for(state, transaction, &payer).ok_or(Skipped::NotAllowed)?;
         }
-        if is_suspended(runtime, state, &self.rules, unsigned) {
+        let free_act = free_act((runtime, self.rules.protocol), state, unsigned, now);
+        if is_suspended(state, &self.rules, unsigned) && free_act.is_none() {
             return Err(Skipped::Suspended);
         }
         match sender.nonce(unsigned.lane) {
@@ -234,7 +234,6 @@ impl Execution<'_> {
             None => return Err(Skipped::NotAllowed),
         }
         sender.advance(unsigned.lane);
-        let free_act = free_act((runtime, self.rules.protocol), state, unsigned, now);
         // Free system transactions always fit, so that full blocks cannot keep the council out.
         let weight = weight_of((runtime, self.rules.protocol), &unsigned.body);
         if self.work >= BLOCK_WORK && free_act.is_none() || !self.proofs.has_room(weight) {
@@ -299,12 +298,10 @@ impl Execution<'_> {
     }
 }
 
-/// Whether the sender or the fee payer is suspended.
-fn is_suspended(runtime: &dyn Runtime, state: &Overlay<'_>, rules: &Rules, unsigned: &Unsigned) -> bool {
+/// Whether the sender or the fee payer is suspended. A suspended seat can still send its free system transactions.
+fn is_suspended(state: &Overlay<'_>, rules: &Rules, unsigned: &Unsigned) -> bool {
     rules.protocol >= 4
         && [unsigned.sender].iter().chain(&unsigned.fee_payer).any(|id| protocol::is_suspended(state, id))
-// A seat keeps its duties and its vote. Its account still cannot pay.
-&& !(runtime.is_duty(unsigned) && Seats::of(state).key_of(&unsigned.sender).is_some())
 }
 
 /// Returns why the next block would skip a transaction because of its signers, fee or permit, or `None` if it
@@ -331,7 +328,7 @@ pub fn would_skip(
     let has = || state.read::<Holding>(&keys::holding(&payer, rule.asset)).map_or(0, |held| held.balance);
     let found = if !signed {
         Some(Skipped::NotAllowed)
-    } else if is_suspended(runtime, &state, &rules, unsigned) {
+    } else if is_suspended(&state, &rules, unsigned) && !is_free() {
         Some(Skipped::Suspended)
     } else if fee > 0 && !is_free() && (fee > unsigned.max_fee || fee > has()) {
         Some(Skipped::CannotPay { fee })

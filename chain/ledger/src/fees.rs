@@ -31,7 +31,10 @@ impl FeeRule {
     /// costs as much as a plain transfer of 256 bytes.
     #[must_use]
     pub fn with_proof(self, weight: u32) -> Self {
-        Self { base: self.fee(256, 0).saturating_mul(weight.into()).saturating_add(self.base), ..self }
+        Self {
+            base: self.of_plain_transfer().saturating_mul(weight.into()).saturating_add(self.base),
+            ..self
+        }
     }
 
     /// Returns the fee for a transaction of `bytes` bytes that adds `new_leaves` keys. Saturates at
@@ -42,5 +45,10 @@ impl FeeRule {
             .saturating_add(u128::from(self.per_leaf).saturating_mul(u128::from(new_leaves)))
             .saturating_add(u128::from(self.base));
         u64::try_from(sum).unwrap_or(u64::MAX)
+    }
+
+    /// Returns the fee of a plain transfer, in which proofs and work are priced.
+    pub(crate) fn of_plain_transfer(&self) -> u64 {
+        self.fee(256, 0)
     }
 }

@@ -109,3 +109,6 @@ pub use subtrees::{SubtreeId, Subtrees, TreeBuilder, frontier_at, grow, prove_bl
 pub use table::{Position, Table, TableKey};
 pub use transaction::{Body, MAX_TRANSACTION, MAX_VALID_MS, Rejected, Signed, Transaction, Unsigned};
 pub use trie::{AccountPage, AccountProof, BadProof, KeyProof, prove, prove_key, state_root};
+
+/// A day of chain time, in milliseconds.
+pub const DAY_MS: u64 = 86_400_000;

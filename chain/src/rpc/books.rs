@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use jsonrpsee::core::RpcResult;
 use wmall_chain_api::{ApiCode, BacklogView};
 use wmall_chain_runtime::{check_invariants, explain, is_audited, late_disputes};
+use wmall_ledger::DAY_MS;
 use wmall_ledger::{FAILED_ACTIONS, Reader, StateError};
 
 use super::{error, unreadable};
 use crate::storage::ledger::Ledger;
 
-const DAY_MS: u64 = 86_400_000;
 /// Limit of the copy on which the invariants are checked, and what an entry takes besides its value.
 const MAX_AUDITED_BYTES: usize = 1 << 30;
 const ENTRY_BYTES: usize = 96;

@@ -86,7 +86,7 @@ fn stored(cluster: &Cluster, object: &str) -> Vec<u8> {
 #[test]
 fn a_channels_archive_is_sealed_and_follows_its_members() {
     let cluster = Cluster::up_with(&words(
-        "--metadata 1 --data 3 --validators 4 --channels 1 --segment-blocks 10 --snapshot-blocks 10",
+        "--metadata 1 --data 3 --validators 4 --channels 1 --segment-blocks 10 --snapshot-blocks 10 --production",
     ));
     (1..=4).for_each(|number| cluster.devnet("stop", &format!("validator-{number}"), &[]));
     let (channel, genesis) =

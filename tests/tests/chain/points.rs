@@ -82,6 +82,13 @@ fn a_new_merchant_awards_points_that_are_converted_and_withdrawn() {
     sends(&alice, "reserve redeem CAKE --points 50");
     let open = sends(&alice, &format!("reserve withdraw {} --amount 10 --reference out", gateway.address));
     assert_eq!(shows(&format!("reserve withdrawals {}", gateway.address))[0]["fee"], "100");
+    let own = format!(
+        "-c {} -o json reserve withdrawals {} --holder {}",
+        cluster.signer_config(&["--key", &alice.key]),
+        gateway.address,
+        alice.address
+    );
+    assert_says(&String::from_utf8_lossy(&wmall_tests::wmall(&words(&own)).stdout), "\"out\"");
     sends(&gateway, &format!("reserve pay {}", open["hold"].as_str().unwrap()));
     let backing = shows("reserve show");
     assert_eq!((&backing["money"], &backing["minted"]), (&json!("202900000"), &json!("110000")));

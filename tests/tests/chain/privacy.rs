@@ -9,7 +9,7 @@ use super::*;
 #[test]
 fn a_private_record_reaches_only_members_and_those_it_is_disclosed_to() {
     const CANARY: &str = "canary-in-a-private-record";
-    let cluster = Cluster::up_with(&words("--metadata 1 --data 3 --validators 4"));
+    let cluster = Cluster::up_with(&words("--metadata 1 --data 3 --validators 4 --production"));
     let ([shop, bank], file) = (
         ["shop", "bank"].map(|name| User::sponsored(&cluster, name)),
         cluster.write("invoice", CANARY.as_bytes()),
@@ -17,7 +17,7 @@ fn a_private_record_reaches_only_members_and_those_it_is_disclosed_to() {
     let run =
         |user: &User, command: &str| cluster.run(&words(&format!("private {command} --key {}", user.key)));
     let fails = |user: &User, command: &str| user.fails(&cluster, &words(&format!("private {command}")));
-    cluster.run(&words("bucket create invoices"));
+    cluster.run(&words("bucket create invoices --undelete 0s"));
     run(&shop, "create invoices --bucket invoices");
     assert_says(&fails(&bank, &format!("put invoices {file}")), "only a member");
     let id = run(&shop, &format!("put invoices {file}")).trim().to_string();
@@ -41,16 +41,13 @@ fn a_private_record_reaches_only_members_and_those_it_is_disclosed_to() {
     assert_eq!(run(&bank, &get), CANARY);
     run(&shop, &format!("{grant} --revoke"));
     assert_says(&fails(&bank, &get), "not encrypted to this account");
-    assert!(!cluster.run(&words("ls invoices --removed")).contains(&id));
+    cluster.wait_answer(&words("ls invoices --removed"), "expiry", LONG, |removed| removed[0].is_null());
     assert_says(&fails(&bank, &format!("purge invoices {id}")), "its author or the owner");
     run(&shop, &format!("purge invoices {id}"));
     assert_says(&fails(&shop, &get), "has been purged");
-    let bucket = &cluster.json(&words("bucket show invoices"))[0];
-    assert_eq!(
-        (bucket["objects"].as_u64(), bucket["trash"].as_u64()),
-        (Some(0), Some(1)),
-        "only the marker is left"
-    );
+    cluster.wait_answer(&words("bucket show invoices"), "an empty bucket", LONG, |all| {
+        all[0]["objects"] == 0 && all[0]["trash"] == 0
+    });
     assert_eq!(cluster.json(&words("private ls invoices"))[0]["id"], id);
 
     let verify = |file: &str| {

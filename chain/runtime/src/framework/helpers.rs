@@ -13,7 +13,7 @@ use super::error::{Code, Failure, Outcome};
 /// The whole, in basis points.
 pub const BPS: u64 = 10_000;
 pub(crate) const DAY_S: u64 = 86_400;
-pub(crate) const DAY_MS: u64 = 86_400_000;
+pub(crate) use wmall_ledger::DAY_MS;
 /// Maximum number of items in the response to a query.
 pub(crate) const PAGE: usize = 256;
 pub(crate) const AMOUNT_RULE: &str = "the amount must be at least 1 unit";

@@ -143,7 +143,7 @@ pub struct PrivateRecords<'a> {
     name: String,
     collection: Collection,
     bucket: BucketName,
-    /// The ids of the chain and its predecessors. A commitment has that of the chain on which it was made.
+    /// The ids of the chain and its predecessors. A commitment includes the id of the chain that recorded it.
     chains: Vec<[u8; 32]>,
 }
 

@@ -113,11 +113,8 @@ pub(crate) async fn store_network(store: &Client, status: &ClusterStatus) -> Res
 
 /// Returns the links between the validators. [`validator_statuses`] reports a broken configuration.
 pub(crate) async fn chain_network(context: &Context) -> NetworkStatus {
-    let chain = context.client_config().ok().and_then(|config| config.chain);
-    match chain.and_then(|chain| ChainClient::new(&chain, context.chain_timeout()).ok()) {
-        Some(client) => client.links().await.status(),
-        None => NetworkStatus::default(),
-    }
+    let Ok(chain) = context.chain() else { return NetworkStatus::default() };
+    chain.links().await.status()
 }
 
 /// Explains why allowing deletion could lose blocks of a chain that is archived in this store, if it could.

@@ -77,6 +77,9 @@ pub(crate) enum ReserveCommand {
         /// Address or key file of the gateway.
         #[arg(value_parser = parse_account)]
         gateway: AccountOf,
+        /// List only this holder's withdrawals, as its own token may. An address or a key file.
+        #[arg(long, value_parser = parse_account)]
+        holder: Option<AccountOf>,
     },
     /// As a gateway, burn the POINT of a withdrawal. Send the money once this has succeeded.
     #[command(after_help = "wmall reserve pay --key gateway.key 1")]
@@ -204,10 +207,21 @@ fn describe(backing: &Backing, labels: &Labels) -> String {
     )
 }
 
-async fn withdrawals(context: &Context, chain: &ChainClient, gateway: AccountOf) -> Outcome {
+async fn withdrawals(
+    context: &Context,
+    chain: &ChainClient,
+    gateway: AccountOf,
+    holder: Option<AccountOf>,
+) -> Outcome {
+    let holder = holder.map(id_of).transpose()?;
     let gateway = chain.member(&id_of(gateway)?).await?.account;
     let fetch = async |from| {
-        Ok(chain.query_as("reserve", json!({ "withdrawals": { "gateway": gateway, "from": from } })).await?)
+        let mut query = json!({ "gateway": gateway, "from": from });
+        // Validators of 0.2.0 reject the field.
+        if let Some(holder) = holder {
+            query["holder"] = json!(holder);
+        }
+        Ok(chain.query_as("reserve", json!({ "withdrawals": query })).await?)
     };
     let row = |Withdrawal { id, units, fee, until_ms, reference, holder }: &Withdrawal| {
         let reference = reference.escape_debug().to_string();
@@ -231,7 +245,9 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: Reserve
             let act = Act::List { merchant: merchant.account(chain).await?, ceiling, haircut_bps: haircut };
             return propose(context, chain, act.body(), &out).await;
         }
-        ReserveCommand::Withdrawals { gateway } => return withdrawals(context, chain, gateway).await,
+        ReserveCommand::Withdrawals { gateway, holder } => {
+            return withdrawals(context, chain, gateway, holder).await;
+        }
         ReserveCommand::Attest { account, money: MoneyArgs { amount, reference, execute } } => {
             (Act::Attest { to: account.checked(chain).await?, units: amount, reference }, execute)
         }

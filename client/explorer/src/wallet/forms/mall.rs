@@ -11,7 +11,7 @@ use wmall_proto::BucketName;
 use wmall_till::DecimalMark;
 
 use super::fields::{decimal_mark, file, number, text};
-use crate::cells::{self};
+use crate::cells;
 use crate::error::{Result, invalid, mistyped};
 use crate::names::point;
 use crate::pages::mall::orders::find;

@@ -48,7 +48,7 @@ impl Module for Assets {
                 }
                 for (to, units) in outputs {
                     context.transfer((&sender, &to), asset, units)?;
-                    move_cover(context, asset, Some(to), units)?;
+                    move_cover(context, asset, sender, Some(to), units)?;
                 }
             }
             Act::Create { name, decimals } => {
@@ -76,7 +76,7 @@ impl Module for Assets {
                     return Err(Error::BackedAsset.into());
                 }
                 context.burn(&sender, asset, units)?;
-                move_cover(context, asset, None, units)?;
+                move_cover(context, asset, sender, None, units)?;
             }
             Act::Schedule { asset, to, units, at_ms } => {
                 let ahead = at_ms.saturating_sub(context.time.0);
@@ -116,6 +116,7 @@ impl Module for Assets {
             to
         };
         let pot = context.pot(SCHEDULED);
-        Ok(context.transfer((&pot, &to), asset, units)?)
+        context.transfer((&pot, &to), asset, units)?;
+        move_cover(context, asset, context.sender, Some(to), units)
     }
 }

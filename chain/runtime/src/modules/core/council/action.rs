@@ -84,7 +84,7 @@ pub enum Act {
     /// Sets the validators of the next epoch, and starts that epoch as soon as it is safe. Only one change is
     /// allowed per epoch.
     Membership {
-        /// Keys of the new set in order of validator index: 4 to [`MAX_VALIDATORS`] distinct keys.
+        /// Keys of the new set in order of validator index: 4 to [`MAX_VALIDATORS`](wmall_rbft::MAX_VALIDATORS) distinct keys.
         #[serde(with = "HexadecimalList")]
         keys: Vec<PublicKey>,
         /// A readiness statement from each key that is not yet a validator.

@@ -15,9 +15,9 @@ pub(super) const NAME: &str = "issuers";
 pub enum Act {
     /// Creates an asset with the sender as its issuer.
     Create {
-        /// Display name: 1 to [`MAX_NAME`] bytes, without control characters.
+        /// Display name: 1 to [`MAX_NAME`](wmall_ledger::MAX_NAME) bytes, without control characters.
         name: String,
-        /// Number of decimal places for display, at most [`MAX_DECIMALS`].
+        /// Number of decimal places for display, at most [`MAX_DECIMALS`](crate::assets::MAX_DECIMALS).
         decimals: u8,
         /// The symbol, the cap and the option to freeze.
         terms: AssetTerms,

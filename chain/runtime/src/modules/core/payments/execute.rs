@@ -9,6 +9,7 @@ use super::state::{MAX_REFERENCE, REFERENCE_RULE, REFERENCES, Referenced};
 use crate::issuers::check_issuer;
 use crate::members::is_suspended;
 use crate::modules::prelude::*;
+use crate::settlement::move_cover;
 
 /// Executes an action, and returns the id of the hold that it places.
 pub(super) fn apply(act: &Act, context: &mut Context<'_, '_>) -> Outcome<Option<u64>> {
@@ -22,7 +23,7 @@ pub(super) fn apply(act: &Act, context: &mut Context<'_, '_>) -> Outcome<Option<
         }
         Act::Transfer { asset, to, units, .. } => {
             context.transfer((&sender, &to), asset, units)?;
-            crate::settlement::move_cover(context, asset, Some(to), units)?;
+            move_cover(context, asset, sender, Some(to), units)?;
         }
         Act::Issue { asset, to, units, .. } => {
             check_issuer(asset, context)?;
@@ -55,7 +56,12 @@ pub(super) fn apply(act: &Act, context: &mut Context<'_, '_>) -> Outcome<Option<
         Act::Capture { hold, .. } | Act::Void { hold } if context.hold(hold)?.payee != sender => {
             return Err(Error::NotPayee.into());
         }
-        Act::Capture { hold, units } => context.capture(hold, units)?,
+        Act::Capture { hold, units } if context.protocol() < 4 => context.capture(hold, units)?,
+        Act::Capture { hold, units } => {
+            let HoldTerms { payer, asset, .. } = context.hold(hold)?;
+            context.capture(hold, units)?;
+            move_cover(context, asset, payer, Some(sender), units)?;
+        }
         Act::Void { hold } => context.void(hold)?,
     }
     Ok(None)

@@ -4,7 +4,7 @@ use wmall_ledger::json::HexadecimalList;
 
 use crate::modules::prelude::*;
 
-/// The accounts that receive the allocations. The foundation has [an account of its own](foundation).
+/// The accounts that receive the allocations. The foundation has [an account of its own](crate::wmall::foundation).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
 #[expect(missing_docs, reason = "the fields are named after the allocations")]
 pub struct Beneficiaries {

@@ -7,7 +7,7 @@ use super::parameters::{DELAY, FEE, MAX_CHANGE, MAX_VALIDITY, SPREAD};
 use super::rate::{FeeMode, PRICES, Posted, RATES, Rate};
 use crate::members::{self, Right};
 use crate::modules::prelude::*;
-use crate::points::{self};
+use crate::points;
 use crate::settlement::{self, LineKind, Posting, check_standing};
 use crate::wmall::pay_income;
 

@@ -8,6 +8,8 @@ use crate::members::MEMBERS;
 use crate::modules::prelude::*;
 use crate::point::POINT;
 
+const MAX_SEARCHED: usize = 20_000;
+
 /// What stands behind POINT.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Backing {
@@ -39,6 +41,8 @@ pub(crate) enum Query {
         gateway: AccountId,
         #[serde(with = "Decimal")]
         from: u64,
+        /// Only this holder's, among the next 20,000. The holder may ask for these.
+        holder: Option<AccountId>,
     },
     /// The POINT that depositing `units` of points would mint, or that redeeming them would cost, at a time.
     Quote {
@@ -75,18 +79,22 @@ impl ModuleQuery for Query {
     fn audience(&self) -> Audience {
         match *self {
             Self::Backing { .. } | Self::Quote { .. } => Audience::Everyone,
-            Self::Withdrawals { gateway, .. } => Audience::Account(gateway),
+            Self::Withdrawals { gateway, holder, .. } => Audience::Account(holder.unwrap_or(gateway)),
         }
     }
 
     fn run(self, state: Reader<'_>) -> Result<Response, StateError> {
         Ok(match self {
             Self::Backing { at_ms } => Response::Backing(backing(state, at_ms)?),
-            Self::Withdrawals { gateway, from } => {
-                Response::Withdrawals(match state.get(&MEMBERS, &gateway)? {
-                    Some(gateway) => page(state, &WITHDRAWALS, positions(gateway.id, from), PAGE)?,
-                    None => Vec::new(),
-                })
+            Self::Withdrawals { gateway, from, holder } => {
+                let Some(gateway) = state.get(&MEMBERS, &gateway)? else {
+                    return Ok(Response::Withdrawals(Vec::new()));
+                };
+                let searched = if holder.is_some() { MAX_SEARCHED } else { PAGE };
+                let mut open = page(state, &WITHDRAWALS, positions(gateway.id, from), searched)?;
+                open.retain(|withdrawal| holder.is_none_or(|holder| holder == withdrawal.holder));
+                open.truncate(PAGE);
+                Response::Withdrawals(open)
             }
             Self::Quote { merchant, units, redeem, at_ms } => {
                 let Some(market) = Market::read(&state, &merchant, at_ms)? else {

@@ -30,10 +30,10 @@ pub(crate) struct Posting {
 pub(super) enum Request {
     Post(Posting),
     Sale(Sale),
-    Spent { merchant: AccountId, to: Option<AccountId>, points: u64 },
+    Spent { merchant: AccountId, from: AccountId, to: Option<AccountId>, points: u64 },
 }
 
-/// Makes a movement, and adds it to the merchant's open statement. The calling module must be in [`POSTERS`].
+/// Makes a movement, and adds it to the merchant's open statement. The calling module must be in [`POSTERS`](super::POSTERS).
 pub(crate) fn post(context: &mut Context<'_, '_>, posting: Posting) -> Outcome {
     call(context, SETTLEMENT_MODULE, &Request::Post(posting))
 }
@@ -138,20 +138,26 @@ pub(crate) fn release_cover(context: &mut Context<'_, '_>, merchant: &AccountId,
     if context.protocol() < 4 {
         return Ok(());
     }
-    call(context, SETTLEMENT_MODULE, &Request::Spent { merchant: *merchant, to: None, points })
+    call(
+        context,
+        SETTLEMENT_MODULE,
+        &Request::Spent { merchant: *merchant, from: context.sender, to: None, points },
+    )
 }
 
-/// Reports that the sender has transferred or burnt units of an asset, in case they are bought points.
+/// Reports that `from` has transferred or burnt units of an asset, in case they are bought points.
 pub(crate) fn move_cover(
     context: &mut Context<'_, '_>,
     asset: AssetId,
+    from: AccountId,
     to: Option<AccountId>,
     points: u64,
 ) -> Outcome {
     let merchant =
         if context.protocol() >= 4 { context.get(&MERCHANTS, &Position(asset.0.into())) } else { None };
-    let bought = merchant
-        .filter(|merchant| context.get(&super::liability::BOUGHT, &(*merchant, context.sender)).is_some());
-    bought
-        .map_or(Ok(()), |merchant| call(context, SETTLEMENT_MODULE, &Request::Spent { merchant, to, points }))
+    let bought =
+        merchant.filter(|merchant| context.get(&super::liability::BOUGHT, &(*merchant, from)).is_some());
+    bought.map_or(Ok(()), |merchant| {
+        call(context, SETTLEMENT_MODULE, &Request::Spent { merchant, from, to, points })
+    })
 }

@@ -1,7 +1,7 @@
 //! What a merchant owes for its outstanding points, and how much of that its deposit must cover. Needs protocol 4.
 //!
 //! Bought points are covered in full, at least with what was paid for them. Other sales cannot use that part of the
-//! deposit. The cover belongs to the buyer, and follows plain transfers.
+//! deposit. The cover belongs to the buyer, and follows transfers and captured holds.
 
 use super::error::Error;
 use super::parameters::{CLAIM, COVER};
@@ -217,17 +217,18 @@ fn change_bought(
     Ok(())
 }
 
-/// Takes the cover of up to `points` from the sender, gives it to `to` if there is a recipient, and returns it.
+/// Takes the cover of up to `points` from an account, gives it to `to` if there is a recipient, and returns it.
 pub(super) fn pass_on(
     context: &mut Context<'_, '_>,
     merchant: &AccountId,
+    from: AccountId,
     to: Option<AccountId>,
     points: u64,
 ) -> Outcome<Lot> {
-    let Some(lot) = context.get(&BOUGHT, &(*merchant, context.sender)).map(|own| own.part(points)) else {
+    let Some(lot) = context.get(&BOUGHT, &(*merchant, from)).map(|own| own.part(points)) else {
         return Ok(Lot::default());
     };
-    change_bought(context, merchant, context.sender, lot, u64::saturating_sub)?;
+    change_bought(context, merchant, from, lot, u64::saturating_sub)?;
     to.map_or(Ok(()), |to| change_bought(context, merchant, to, lot, u64::saturating_add)).map(|()| lot)
 }
 
@@ -245,7 +246,7 @@ pub(super) fn count_trade(
         context.put(&BOOKS, merchant, &Book { bought: book.bought.saturating_add(points), ..book });
         return change_bought(context, merchant, context.sender, Lot { points, paid }, u64::saturating_add);
     }
-    let uncovered = paid.saturating_sub(pass_on(context, merchant, None, points)?.paid);
+    let uncovered = paid.saturating_sub(pass_on(context, merchant, context.sender, None, points)?.paid);
     if uncovered > 0
         && let Some(market) = Market::read(context, merchant, context.time.0)?
         && balance < reserved(context, &market)?

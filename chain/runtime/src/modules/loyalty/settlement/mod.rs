@@ -94,10 +94,10 @@ impl Module for Settlement {
                 sales::book(context, members::member(context, &sale.merchant)?.id, &sale);
                 return Ok(());
             }
-            Request::Spent { merchant, to, points }
+            Request::Spent { merchant, from, to, points }
                 if [ASSETS_MODULE, PAYMENTS_MODULE, POINTS_MODULE, RESERVE_MODULE].contains(&caller) =>
             {
-                return liability::pass_on(context, &merchant, to, points).map(drop);
+                return liability::pass_on(context, &merchant, from, to, points).map(drop);
             }
             Request::Sale(_) | Request::Spent { .. } => return Err(Fault::Forbidden.into()),
         };

@@ -285,6 +285,12 @@ async fn draft(chain: &ChainClient, body: Body, lane: u8) -> Outcome<Transaction
         }
         Err(PlanError::Rejected(why))
             if why.code == NEEDS_PROPOSAL && electorate_of(&decision.unsigned.body).is_some() => {}
+        Err(PlanError::Rejected(why)) if why.code == NEEDS_PROPOSAL => {
+            return Err(invalid_draft(
+                "after the handover, neither the council nor a proposal can decide this",
+            )
+            .hint("seats are elected; a member names or replaces its validator with `wmall gov stand`"));
+        }
         Err(PlanError::Rejected(why)) => {
             return Err(
                 invalid_draft(Labels::render(chain, |style| why.render(style)).await).hint(why.result().hint)

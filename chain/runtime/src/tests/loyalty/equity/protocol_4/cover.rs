@@ -1,6 +1,7 @@
 //! The cover of points and of POINT.
 
 use super::*;
+use crate::payments::Act as Payment;
 use crate::settlement::LIABILITIES;
 
 #[test]
@@ -138,4 +139,21 @@ fn a_repeated_liquidation_leaves_the_holders_their_share() {
     chain.ok(COUNCIL, set_status(TEA, Status::Revoked));
     (0..5).for_each(|_| _ = chain.code(BOB, Reserve::Liquidate { merchant: account(TEA) }.body()));
     assert!((54_000..54_200).contains(&chain.deposit(TEA).open.closing));
+}
+
+#[test]
+fn cover_follows_scheduled_transfers_and_captured_holds() {
+    let mut chain = Chain::consortium().upgraded();
+    chain.ok(ALICE, buy(TEA, 9000));
+    let asset = asset(TEA);
+    chain.ok(ALICE, Act::Schedule { asset, to: account(CAROL), units: 4000, at_ms: chain.time() + 5 }.body());
+    chain.ok(
+        ALICE,
+        Payment::Hold { asset, to: account(DAVE), units: 4000, duration_ms: DAY, note: Default::default() }
+            .body(),
+    );
+    chain.pass(10);
+    chain.ok(DAVE, Payment::Capture { hold: 1, units: 4000 }.body());
+    chain.ok(CAROL, sell(TEA, 4000));
+    chain.ok(DAVE, sell(TEA, 4000));
 }

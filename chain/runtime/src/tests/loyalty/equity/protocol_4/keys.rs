@@ -162,3 +162,16 @@ fn an_attestation_is_corrected_and_a_revoked_gateways_money_moves() {
     chain.ok(DAVE, Reserve::Pay { withdrawal: 1 }.body());
     chain.fails(DAVE, Reserve::Pay { withdrawal: 1 }.body(), "already_paid");
 }
+
+#[test]
+fn a_suspended_seat_sends_only_free_system_transactions() {
+    let mut chain = Chain::consortium().upgraded();
+    let seat = SEATS[0];
+    chain.ok(COUNCIL, admit(seat, Role::Holder));
+    chain.ok(COUNCIL, set_status(seat, Status::Suspended));
+    let duty = Body { module: 5, payload: Vec::new() };
+    for _ in 0..wmall_ledger::FREE_ACTS {
+        assert_ne!(chain.outcome(seat, seat, duty.clone()), "Suspended");
+    }
+    chain.fails(seat, duty, "Suspended");
+}
