@@ -20,6 +20,7 @@ HELM    := 4.2.0
 KUBE    := 1.34
 WEED    := 4.18
 GARAGE  := 2.2.0
+MINIO   := 2025.01.20
 PEERS   := $(if $(filter peers batches gateway wan,$(BENCH)),peers)
 # Prebuilt tools, for this checkout only.
 TOOLS   := $(CURDIR)/target/tools
@@ -228,6 +229,8 @@ test-tools: tools sdk-tools ## Install the additional tools for `test-all` and `
 	if [ "$$(id -u)" = 0 ]; then need mount mount; need mkfs.ext4 e2fsprogs; need ip iproute2; need faketime faketime; fi
 	@cmp -s tests/s3/requirements.txt $(TOOLS)/s3/requirements.txt || { python3 -m venv $(TOOLS)/s3 \
 	  && $(TOOLS)/s3/bin/pip install -q -r tests/s3/requirements.txt && cp tests/s3/requirements.txt $(TOOLS)/s3/; }
+	-@command -v minio >/dev/null || test -x $(TOOLS)/minio/bin/minio \
+	  || micromamba create -y -q -p $(TOOLS)/minio -c conda-forge minio-server=$(MINIO)
 	@mkdir -p $(TOOLS)/browser && cd $(TOOLS)/browser \
 	  && { cmp -s $(CURDIR)/tests/browser/package-lock.json package-lock.json && test -d node_modules \
 	  || { cp $(CURDIR)/tests/browser/package*.json . && npm ci --silent --no-audit --no-fund; }; }

@@ -19,6 +19,7 @@ mod explorer;
 mod files;
 mod flood;
 mod grants;
+mod growth;
 mod large;
 mod ledger;
 mod memory;
@@ -31,6 +32,7 @@ mod operators;
 mod peers;
 mod planner;
 mod points;
+mod pool_move;
 mod privacy;
 mod processor;
 mod records;
@@ -80,6 +82,15 @@ impl Selection {
         let mut options = UpOptions { detach: false, ..UpOptions::default() };
         match self.0.as_deref() {
             Some("records") => options.settings.max_bytes = records::DISK_BYTES,
+            Some("growth") => {
+                options.metadata = env_or("WMALL_METADATA", 3) as u32;
+                options.data = 3;
+            }
+            Some("move") => {
+                options.data = 6;
+                options.settings.upload_grace = pool_move::GRACE;
+                options.settings.condemned_grace = pool_move::GRACE;
+            }
             Some("striped") => options.data = 6,
             Some("ledger" | "opaque" | "transfers" | "points" | "mall") => {
                 options.settings.merchants = if self.is("points") || self.is("mall") { 4 } else { 0 };
@@ -354,6 +365,12 @@ fn measure_long(
     }
     if which.is(traced::ROLE) {
         small::in_turns(runtime, devnet)?;
+    }
+    if which.is("growth") {
+        runtime.block_on(growth::run(devnet, report))?;
+    }
+    if which.is("move") {
+        runtime.block_on(pool_move::run(devnet, report))?;
     }
     if which.is("million") {
         let m = runtime.block_on(million::run(devnet))?;

@@ -8,8 +8,8 @@ use wmall_client_light::{CHAIN_CHECKS, finding_codes};
 use wmall_proto::capacity::CapacityLevel;
 use wmall_proto::grade::Grade;
 use wmall_proto::health::{
-    ACCESS_HELD, Finding, GATEWAY_CHECKS, GatewayStatus, MEMBER_SILENT_MS, Severity, TABLE, access_health,
-    gateway_health, health_with,
+    ACCESS_HELD, Finding, GATEWAY_CHECKS, GatewayStatus, MEMBER_SILENT_MS, Severity, TABLE, UPKEEP_CODES,
+    Upkeep, access_health, gateway_health, health_with,
 };
 use wmall_proto::network::{CHAIN_NETWORK, NetworkStatus, STORE_NETWORK};
 use wmall_proto::status::{ClusterStatus, NodeState};
@@ -46,26 +46,31 @@ pub(crate) struct ClusterMetrics {
     members: IntGauge,
     backup: Gauge,
     clocks: GaugeVec,
+    mirrors: GaugeVec,
     /// `moving` and `alarm` keep the first release's deprecated metric names.
     moving: IntGauge,
     alarm: Gauge,
+}
+
+fn show_thresholds(metrics: &Metrics) -> Result<(), MetricsError> {
+    metrics.ratios(
+        "wmall_completeness_threshold",
+        "Completeness ratio at which each capacity level begins.",
+        "level",
+        &[
+            ("warning", CapacityLevel::WARNING_PPM),
+            ("danger", CapacityLevel::DANGER_PPM),
+            ("writes_stopped", CapacityLevel::WRITES_STOP_PPM),
+            ("ledger_stopped", CapacityLevel::LEDGER_STOPS_PPM),
+        ],
+    )
 }
 
 impl ClusterMetrics {
     /// Registers all metrics with a value of zero.
     pub(crate) fn new() -> Result<Self, MetricsError> {
         let metrics = Metrics::default();
-        metrics.ratios(
-            "wmall_completeness_threshold",
-            "Completeness ratio at which each capacity level begins.",
-            "level",
-            &[
-                ("warning", CapacityLevel::WARNING_PPM),
-                ("danger", CapacityLevel::DANGER_PPM),
-                ("writes_stopped", CapacityLevel::WRITES_STOP_PPM),
-                ("ledger_stopped", CapacityLevel::LEDGER_STOPS_PPM),
-            ],
-        )?;
+        show_thresholds(&metrics)?;
         Ok(Self {
             chunks: metrics.gauges(
                 "wmall_chunks",
@@ -140,6 +145,11 @@ impl ClusterMetrics {
                 "wmall_backup_age_seconds",
                 "Age of the newest backup of any member; infinite if no member reports backups.",
             )?,
+            mirrors: metrics.named_ratios(
+                "wmall_mirror_lag_seconds",
+                "Time since the start of each mirror's last complete pass.",
+                &["bucket", "mirror"],
+            )?,
             clocks: metrics.named_ratios(
                 "wmall_clock_off_seconds",
                 "Offset of each node's clock from the median of all clocks; positive if it is ahead.",
@@ -207,13 +217,21 @@ impl ClusterMetrics {
         gateways: &[GatewayStatus],
         is_access_held: bool,
         network: &NetworkStatus,
+        upkeep: &Upkeep,
         of_chain: Option<&[Finding]>,
     ) {
+        self.mirrors.reset();
+        for mirror in &upkeep.mirrors {
+            self.mirrors
+                .with_label_values(&[mirror.bucket.as_str(), &mirror.name])
+                .set(upkeep.lag_ms(mirror) as f64 / 1e3);
+        }
         let found = health_with(
             status,
             &[
                 &gateway_health(gateways),
                 &access_health(is_access_held),
+                &upkeep.findings(),
                 &network.findings(&STORE_NETWORK),
                 of_chain.unwrap_or_default(),
             ]
@@ -223,6 +241,7 @@ impl ClusterMetrics {
             .iter()
             .map(|check| (check.code, Severity::Warning))
             .chain([(ACCESS_HELD, Severity::Error)])
+            .chain(UPKEEP_CODES.map(|code| (code, Severity::Warning)))
             .chain(STORE_NETWORK.codes.map(|code| (code, Severity::Warning)));
         let chain = CHAIN_CHECKS
             .iter()

@@ -133,6 +133,7 @@ impl Ops for MetadataOps {
             &self.status.gateways().ok()?,
             self.status.state.is_access_held().ok()?,
             &self.status.links.latest(),
+            &self.status.upkeep().ok()?,
             of_chain.as_deref(),
         );
         Some(self.cluster.metrics())

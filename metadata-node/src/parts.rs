@@ -26,6 +26,8 @@ use crate::config::{Config, RepairConfig};
 use crate::dashboard::Dashboard;
 use crate::init::others;
 use crate::join::{Enrollment, Lifetimes};
+use crate::leader::mover::{Mover, MoverReports};
+use crate::leader::reencode::Reencoder;
 use crate::leader::{
     Challenger, ClusterClock, Collector, Failures, GatewayReports, Graces, LinkMonitor, Liveness, Proposer,
     Reach, ReadIndex, RepairRules, Repairer, Volumes,
@@ -44,8 +46,6 @@ use crate::{free_space, own_address};
 const HEARTBEAT_MS: u64 = 300;
 const ELECTION_MIN_MS: u64 = 1_200;
 const ELECTION_MAX_MS: u64 = 2_400;
-/// Number of log entries kept before a snapshot, so that slightly lagging members can catch up from the log.
-const LOG_TAIL: u64 = 2_000;
 /// Maximum number of snapshot bytes per message.
 const SNAPSHOT_PART: u64 = 2 << 20;
 /// Disks count as having vanished together if they go down within `down_after / TOGETHER` of each other, or
@@ -82,6 +82,7 @@ pub(crate) struct Parts {
     failures: Arc<Failures>,
     gateways: Arc<GatewayReports>,
     links: Arc<LinkMonitor>,
+    mover: Arc<MoverReports>,
     pub(crate) enrollment: Arc<Enrollment>,
     pub(crate) dashboard: Option<Arc<Dashboard>>,
 }
@@ -153,6 +154,7 @@ impl Parts {
             repairer,
             failures: Arc::default(),
             gateways: Arc::default(),
+            mover: Arc::default(),
             links,
             enrollment,
             dashboard: None,
@@ -180,6 +182,7 @@ impl Parts {
             peers: self.peers.clone(),
             failures: self.failures.clone(),
             gateways: self.gateways.clone(),
+            mover: self.mover.clone(),
             links: self.links.clone(),
         }
     }
@@ -190,9 +193,20 @@ impl Parts {
         let (raft, raw) = (&self.raft, &self.config.raw);
         let mut tasks = vec![
             tokio::spawn(watch_leadership(raft.clone(), self.liveness.clone())),
-            tokio::spawn(crate::raft::snapshots_by_bytes(raft.clone(), log, snapshots.clone())),
-            tokio::spawn(avoid_leading_while_skewed(raft.clone(), self.clock.clone(), self.peers.clone())),
+            tokio::spawn(crate::raft::trigger_snapshots(
+                raft.clone(),
+                log,
+                snapshots.clone(),
+                raw.snapshot_entries,
+            )),
+            tokio::spawn(avoid_leading_while_unfit(
+                raft.clone(),
+                self.clock.clone(),
+                self.peers.clone(),
+                snapshots.clone(),
+            )),
             tokio::spawn(self.collector().run()),
+            tokio::spawn(self.mover().run()),
             tokio::spawn(self.repairer.clone().run(self.proposer.clone())),
             tokio::spawn(self.challenger(challenges).run()),
             tokio::spawn(self.reach().run()),
@@ -210,6 +224,23 @@ impl Parts {
         let announcing = own_address::announce(self.config.clone(), self.members(), self.endpoint.clone());
         tasks.push(tokio::spawn(announcing));
         tasks
+    }
+
+    fn mover(&self) -> Mover {
+        let state = self.storage.state.clone();
+        Mover {
+            raft: self.raft.clone(),
+            proposer: self.proposer.clone(),
+            clock: self.clock.clone(),
+            reports: self.mover.clone(),
+            reencoder: Reencoder::new(
+                state.clone(),
+                self.liveness.clone(),
+                self.config.raw.identity_dir.clone(),
+                self.config.raw.upload_grace_ms,
+            ),
+            state,
+        }
     }
 
     fn collector(&self) -> Collector {
@@ -354,8 +385,9 @@ async fn start_raft(
         heartbeat_interval: HEARTBEAT_MS,
         election_timeout_min: ELECTION_MIN_MS,
         election_timeout_max: ELECTION_MAX_MS,
-        snapshot_policy: SnapshotPolicy::LogsSinceLast(config.raw.snapshot_entries),
-        max_in_snapshot_log_to_keep: LOG_TAIL,
+        // `trigger_snapshots` decides on snapshots and purges.
+        snapshot_policy: SnapshotPolicy::Never,
+        max_in_snapshot_log_to_keep: u64::MAX,
         snapshot_max_chunk_size: SNAPSHOT_PART,
         // The transport ends a part that makes no progress.
         install_snapshot_timeout: 3_600_000,
@@ -376,9 +408,15 @@ async fn refuse_revoked(state: Arc<State>, mut versions: watch::Receiver<u64>, e
 }
 
 /// Keeps this member from leading while its clock is badly skewed. It does not stand for election, and if it
-/// is the leader it stops sending appends, so that the others elect a new one.
-async fn avoid_leading_while_skewed(raft: Raft, clock: Arc<ClusterClock>, peers: Arc<Peers>) {
-    const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// is the leader it stops sending appends, so that the others elect a new one. A member that is installing a
+/// snapshot does not stand for election either.
+async fn avoid_leading_while_unfit(
+    raft: Raft,
+    clock: Arc<ClusterClock>,
+    peers: Arc<Peers>,
+    snapshots: Arc<SnapshotFolder>,
+) {
+    const POLL_INTERVAL: Duration = Duration::from_millis(500);
     let mut aside = false;
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -391,9 +429,9 @@ async fn avoid_leading_while_skewed(raft: Raft, clock: Arc<ClusterClock>, peers:
                  (aside=true)"
             );
             aside = now;
-            raft.runtime_config().elect(!aside);
             peers.suppress_appends(aside);
         }
+        raft.runtime_config().elect(!aside && !snapshots.transfers.is_receiving());
     }
 }
 

@@ -8,23 +8,20 @@
 //! 3. Read the manifests' root blocks, verify their hashes, and recover the multi-chunk files from them.
 //!    Every remaining chunk becomes a single-chunk file.
 //!
-//! The operator's process needs about 400 bytes of memory per chunk (`docs/limits.md`).
+//! The pieces and the state are kept in temporary databases next to the output (`docs/limits.md`).
 
 mod agree;
 mod ask;
 mod found;
+mod inventory;
 mod write;
 
-use found::Found;
-
 pub use found::{RebuildError, Rebuilt};
-use std::collections::HashMap;
 use std::io::{BufWriter, Write};
 use std::path::Path;
 
-use wmall_manifest::Block;
 use wmall_proto::MetadataAddress;
-use wmall_proto::{ChunkId, NodeName, PoolId, Topology};
+use wmall_proto::{NodeName, Topology};
 use wmall_runtime::{OutFile, ScratchFolder};
 use wmall_transport::{Endpoint, Identity};
 
@@ -32,6 +29,7 @@ use crate::raft::{SnapshotError, SnapshotFolder};
 pub use agree::OtherMap;
 use agree::{Agreed, agree};
 use ask::{Addresses, all_maps, list, read_blocks, target_of};
+use inventory::Inventory;
 use wmall_state::State;
 use write::Writer;
 
@@ -87,12 +85,16 @@ pub async fn rebuild_onto(
     }
     let Agreed { map, by: map_of, others: other_maps } = agreed;
     // The data nodes save their maps with a delay.
-    let map = std::cmp::max_by_key(Topology::clone(&state.topology()), map, |map| map.version);
-    let mut found = Found::default();
+    let mut map = std::cmp::max_by_key(Topology::clone(&state.topology()), map, |map| map.version);
+    // The backup's buckets and files may be in a pool that has been removed since.
+    for (id, table) in &state.topology().pools {
+        map.pools.entry(*id).or_insert_with(|| table.clone());
+    }
+    let found = Inventory::create(&folder.path().join("pieces"))?;
     let mut report = Rebuilt { map_version: map.version, map_of, other_maps, ..Rebuilt::default() };
     let mut last = None;
     for node in map.nodes.values() {
-        match list(&endpoint, &map, &target_of(&map, &node.name, &seeds), &mut found).await {
+        match list(&endpoint, &map, &target_of(&map, &node.name, &seeds), &found).await {
             Ok(pieces) => {
                 report.pieces += pieces;
                 report.nodes.push(node.name.clone());
@@ -108,15 +110,14 @@ pub async fn rebuild_onto(
             }
         }
     }
+    found.check()?;
     if let Some(last) = last.filter(|_| !without_silent || report.nodes.is_empty()) {
         let nodes: Vec<&str> = report.silent.iter().map(NodeName::as_str).collect();
         return Err(RebuildError::Silent { nodes: nodes.join(", "), last });
     }
-    let unreported = std::mem::take(&mut found.unreported);
-    found.blocks.extend(unreported);
-    let blocks = read_blocks(&endpoint, &map, &seeds, &mut found).await;
+    read_blocks(&endpoint, &map, &seeds, &found).await?;
     endpoint.close().await;
-    write(&Scratch { state, snapshots, folder }, out, &map, found, &blocks, &mut report)?;
+    write(&Scratch { state, snapshots, folder }, out, &map, found, &mut report)?;
     Ok(report)
 }
 
@@ -133,8 +134,7 @@ fn write(
     Scratch { state, snapshots, folder }: &Scratch,
     out: &Path,
     map: &Topology,
-    found: Found,
-    blocks: &HashMap<(PoolId, ChunkId), Block>,
+    found: Inventory,
     report: &mut Rebuilt,
 ) -> Result<(), RebuildError> {
     let failed = |source| RebuildError::Folder { path: out.display().to_string(), source };
@@ -145,14 +145,16 @@ fn write(
         found: &found,
         map,
         files: Vec::new(),
-        chunks: 0,
+        holders: Default::default(),
+        shards: Default::default(),
         expiring: state.expiring_files()?,
         list: BufWriter::new(list.file().try_clone().map_err(failed)?),
     };
-    let named = writer.add_manifests(blocks, report).map_err(|e| e.at(out))?;
-    writer.add_chunks(&named, report).map_err(|e| e.at(out))?;
+    writer.add_manifests(report).map_err(|e| e.at(out))?;
+    writer.add_chunks(report).map_err(|e| e.at(out))?;
     writer.flush().map_err(|e| e.at(out))?;
     writer.list.flush().map_err(failed)?;
+    found.check()?;
     let file = OutFile::create(out).map_err(failed)?;
     let staged = file.staged(folder);
     snapshots.write(state, &staged)?;

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use wmall_kv::StoreError;
 use wmall_proto::capacity::{CapacityLevel, CapacityPlan, CapacityReport, Forecast, PlannedCapacity};
 use wmall_proto::grade::{Grade, GradeCounts};
+use wmall_proto::health::Upkeep;
 use wmall_proto::health::{GatewayStatus, MEMBER_BEHIND};
 use wmall_proto::ids::ClusterId;
 use wmall_proto::job::{Job, JobState, JobView};
@@ -18,6 +19,7 @@ use wmall_proto::topology::{NodeInfo, Topology};
 use wmall_proto::{DiskId, ErrorCode, NodeName, RpcError};
 use wmall_state::{Counters, Margins, NO_EPOCH, State, UnavailableDisks, slots_and_sources};
 
+use crate::leader::mover::MoverReports;
 use crate::leader::{
     Clocks, ClusterClock, Failures, GatewayReports, LinkMonitor, Liveness, Repairer, Space, Volumes,
     refusing_groups, refusing_pools,
@@ -44,6 +46,7 @@ pub(crate) struct StatusSource {
     pub(crate) failures: Arc<Failures>,
     pub(crate) gateways: Arc<GatewayReports>,
     pub(crate) links: Arc<LinkMonitor>,
+    pub(crate) mover: Arc<MoverReports>,
 }
 
 /// The error for a stop that broken links make unsafe.
@@ -83,8 +86,9 @@ impl StatusSource {
         let Clocks { now_ms, behind_ms: clock_behind_ms, ahead_ms: clock_ahead_ms, all: clocks } =
             self.clock.clocks();
         let capacity = space.report();
-        let forecast = space.forecast(&self.state.samples(), &capacity, now_ms);
-        let jobs = self.state.jobs();
+        let forecast = space.forecast(&self.state, &self.mover.savings(), &capacity, now_ms);
+        let mut jobs = self.state.jobs();
+        jobs.extend(self.state.move_jobs().into_iter().flatten().map(|stored| stored.job));
         let in_state = |state: JobState| jobs.iter().filter(|j| j.state == state).count() as u64;
         ClusterStatus {
             cluster: self.cluster.to_string(),
@@ -216,12 +220,22 @@ impl StatusSource {
         })
     }
 
+    /// Returns the state of the moves and the mirrors.
+    pub(crate) fn upkeep(&self) -> Result<Upkeep, StoreError> {
+        Ok(Upkeep {
+            now_ms: self.clock.now_ms(),
+            moves: self.state.move_jobs()?,
+            stalled: self.mover.stalled(),
+            mirrors: self.state.mirrors()?,
+        })
+    }
+
     /// Computes the capacity report and forecast for a hypothetical hardware change.
     pub(crate) fn plan(&self, plan: &CapacityPlan, now: Instant) -> Result<PlannedCapacity, RpcError> {
         let (topology, (_, counters)) = (self.state.topology(), self.state.counters());
         let space = Space::now(&topology, &counters, &self.liveness, now).changed(plan)?;
         let capacity = space.report();
-        let forecast = space.forecast(&self.state.samples(), &capacity, self.clock.now_ms());
+        let forecast = space.forecast(&self.state, &self.mover.savings(), &capacity, self.clock.now_ms());
         Ok(PlannedCapacity { capacity, forecast })
     }
 

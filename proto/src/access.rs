@@ -98,9 +98,9 @@ impl Role {
                         | C::Renew
                         | C::Issuer
                         | C::Challenge
-                        | C::Snapshot
-                        | C::GetTopology
-                )
+                        | C::Snapshot | C::GetTopology)
+// The leader moves objects between pools.
+|| matches!(call, C::Read | C::Commit | C::WriteBatch | C::Resolve | C::Put | C::PutBatch | C::ReadPiece | C::ReadBatch)
             }
             Self::Data => matches!(
                 call,
@@ -220,9 +220,9 @@ mod tests {
     const TABLE: [(CallKind, &str); 44] = [
         (CallKind::Raft, "m"),
         (CallKind::GetTopology, "mdvcawg"),
-        (CallKind::Read, "vcaw"),
+        (CallKind::Read, "mvcaw"),
         (CallKind::Status, "mvcawg"),
-        (CallKind::Commit, "vca"),
+        (CallKind::Commit, "mvca"),
         (CallKind::Name, "vca"),
         (CallKind::Administer, "vca"),
         (CallKind::Member, "ma"),
@@ -245,17 +245,17 @@ mod tests {
         (CallKind::Challenge, "m"),
         (CallKind::ListPieces, "a"),
         (CallKind::Attest, "vca"),
-        (CallKind::Put, "dvcag"),
-        (CallKind::ReadPiece, "dvcag"),
+        (CallKind::Put, "mdvcag"),
+        (CallKind::ReadPiece, "mdvcag"),
         (CallKind::CheckPiece, "vcag"),
-        (CallKind::WriteBatch, "vca"),
-        (CallKind::Resolve, "vca"),
-        (CallKind::PutBatch, "dvcag"),
-        (CallKind::ReadBatch, "vcag"),
+        (CallKind::WriteBatch, "mvca"),
+        (CallKind::Resolve, "mvca"),
+        (CallKind::PutBatch, "mdvcag"),
+        (CallKind::ReadBatch, "mvcag"),
         (CallKind::ClaimPiece, "vca"),
         (CallKind::ActFor, "g"),
         (CallKind::LookUpKey, "g"),
-        (CallKind::Store, "vca"),
+        (CallKind::Store, "mvca"),
         (CallKind::GatewayBeat, "g"),
         (CallKind::Gateways, "mvcawg"),
         (CallKind::ReadLeaf, "vcag"),

@@ -10,10 +10,58 @@ use crate::NodeName;
 use crate::identity::Scope;
 use crate::ids::{parse_hex, to_hex};
 use crate::schema::text_schema;
+use crate::{ErrorCode, RpcError};
 
 /// Public id of an access key, written as `WM` and 18 hexadecimal digits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 pub struct KeyId(pub [u8; 9]);
+
+impl KeyId {
+    /// Returns the id under which the cluster stores the key that S3 clients call `name`, which may be an imported one.
+    pub fn of_name(name: &str) -> Self {
+        name.parse().unwrap_or_else(|_| {
+            let hash = crate::ChunkId::of(name.as_bytes());
+            Self(std::array::from_fn(|at| hash.0[at]))
+        })
+    }
+}
+
+/// An access key of another S3 service, as its clients are configured with it. `Debug` does not show the secret.
+#[derive(Clone, PartialEq, Eq, Encode, Decode)]
+pub struct ImportedKey {
+    /// Its id: 3 to 128 printable ASCII characters, except `/`, `,`, `=` and `:`.
+    pub name: String,
+    /// Its secret: 8 to 128 printable ASCII characters.
+    pub secret: String,
+}
+
+impl ImportedKey {
+    /// Checks the lengths and the characters.
+    ///
+    /// # Errors
+    ///
+    /// `BadRequest` if a request could not be signed with the key, or its secret is too short.
+    pub fn check(&self) -> Result<(), RpcError> {
+        let is_valid = |text: &str, shortest| {
+            (shortest..=128).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_graphic())
+        };
+        let reason = if !is_valid(&self.name, 3) || self.name.contains(['/', ',', '=', ':']) {
+            "the id of a key has 3 to 128 ASCII characters, without spaces or any of / , = :"
+        } else if !is_valid(&self.secret, 8) {
+            "the secret of a key has 8 to 128 ASCII characters, without spaces"
+        } else {
+            return Ok(());
+        };
+        Err(RpcError::new(ErrorCode::BadRequest, reason)
+            .hint("give its clients a new key from `wmall key create`"))
+    }
+}
+
+impl fmt::Debug for ImportedKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "ImportedKey({})", self.name)
+    }
+}
 
 impl fmt::Display for KeyId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -56,6 +56,13 @@ pub enum Purpose {
     Part(UploadId, u32),
     /// The object, as the result of this multipart upload. The upload ends, and releases its parts.
     Completion(UploadId),
+    /// The copy of a stored file that replaces the one in its earlier pool. Only a metadata node may commit it.
+    Move {
+        /// The [`made_at`](crate::pool::Bucket::made_at) of the bucket for which the file moves.
+        bucket: u64,
+        /// The job that counts the move. `None` for a lifecycle rule.
+        job: Option<u64>,
+    },
 }
 
 /// An unfinished multipart upload, in a listing.

@@ -11,6 +11,7 @@ mod processes;
 mod space;
 mod spans;
 mod table;
+mod upkeep;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -20,6 +21,7 @@ pub use gateways::{GATEWAY_CHECKS, GatewayCheck, GatewayReport, GatewayStatus, V
 pub use processes::heard;
 pub use spans::span;
 pub use table::TABLE;
+pub use upkeep::{MirrorReport, MirrorStatus, UPKEEP_CODES, Upkeep};
 
 use crate::status::ClusterStatus;
 

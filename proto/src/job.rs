@@ -22,6 +22,8 @@ pub enum JobKind {
     Drain,
     /// Moves all data from one disk to another.
     Replace,
+    /// Moves objects to another pool. Such a job counts objects instead of slots.
+    Move,
 }
 
 /// The first release's name for [`NodeOrDisk`].
@@ -34,6 +36,7 @@ impl JobKind {
         match self {
             Self::Drain => "drain",
             Self::Replace => "replace",
+            Self::Move => "move",
         }
     }
 }
@@ -69,7 +72,7 @@ impl JobState {
     }
 }
 
-/// A drain or replace job.
+/// A job that drains or replaces disks, or moves objects.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 pub struct Job {
     /// Job number, starting at 1 and never reused.

@@ -32,6 +32,7 @@ pub mod ids;
 pub mod job;
 pub mod join;
 pub mod layout;
+pub mod lifecycle;
 pub mod marks;
 pub mod names;
 pub mod network;

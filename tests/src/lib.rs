@@ -23,6 +23,7 @@ pub mod power;
 pub mod processes;
 pub mod prometheus;
 pub mod reader;
+pub mod reboot;
 pub mod s3;
 pub mod schemas;
 pub mod segments;

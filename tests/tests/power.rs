@@ -136,8 +136,14 @@ fn a_cluster_that_loses_its_power_has_all_that_it_acknowledged() {
     assert!(std::process::Command::new("sync").arg("-f").arg(&here).status().unwrap().success());
     std::fs::remove_dir_all(&there).unwrap();
     std::os::unix::fs::symlink(&here, &there).unwrap();
-    nodes.iter().for_each(|node| cluster.devnet("start", node, &[]));
+    // A clean stop records the new directories in the databases.
+    for verb in ["start", "stop", "start"] {
+        nodes.iter().for_each(|node| cluster.devnet(verb, node, &[]));
+    }
     cluster.run(&["bucket", "create", "b"]);
+    // Every object moves soon after its upload, so the cuts interrupt moves too.
+    cluster.run(&["pool", "create", "cold", "--scheme", "rs:2+1", "--pgs", "8"]);
+    cluster.run(&["bucket", "lifecycle", "set", "b", "cool", "--pool", "cold", "--rate", "500K"]);
     let cuts = std::env::var("WMALL_CUTS").ok().and_then(|c| c.parse().ok()).map_or(4, |c: u64| c / 100);
     let mut stored = Vec::new();
     for cut in 0..cuts {
@@ -169,7 +175,13 @@ fn a_cluster_that_loses_its_power_has_all_that_it_acknowledged() {
             }
         }
         disk.restore();
+        assert_eq!(wmall_tests::reboot::mark_rebooted(&here), nodes.len());
         nodes.iter().for_each(|node| cluster.devnet("start", node, &[]));
+        assert!(
+            ["metadata-1/data/view.broken", "data-1/disk-1/index.broken"]
+                .iter()
+                .all(|path| !here.join(path).exists())
+        );
         // Add one put that is not interrupted.
         let (name, content) = (format!("b/quiet-{cut}"), bytes(cut * 10 + 9, 300_000));
         let file = cluster.write("quiet", &content);

@@ -256,6 +256,34 @@ fn newest_snapshot(cluster: &Cluster, member: &str) -> u64 {
     indices.max().unwrap_or(0)
 }
 
+#[test]
+#[ignore = "test-all: takes half a minute"]
+fn a_new_member_gets_an_intact_snapshot_although_the_stored_ones_are_damaged() {
+    let cluster = Cluster::up_with(&["--data", "3"]);
+    cluster.run(&["bucket", "create", "b"]);
+    let files = cluster.put_files(1..3, 300_000, &[]);
+    let members = ["metadata-1", "metadata-2"];
+    agree_on(&cluster, 2400);
+    for member in members {
+        cluster.reconfigure(member, |config| drop(config.insert("snapshot_entries".into(), 1000.into())));
+        wmall_tests::wait_until("a snapshot", LONG, || newest_snapshot(&cluster, member) > LOG_TAIL);
+        let path = data_of(&cluster, member)
+            .join(format!("snapshots/{:020}.snap", newest_snapshot(&cluster, member)));
+        let mut stored = fs::read(&path).unwrap();
+        stored[100] ^= 1;
+        fs::write(path, stored).unwrap();
+    }
+    wmall_tests::wait_until("the leader sends a snapshot", LONG, || {
+        cluster.devnet("kill", "metadata-3", &[]);
+        cluster.devnet("start", "metadata-3", &["--wipe"]);
+        wait_for_all_at(&cluster, "metadata-3");
+        newest_snapshot(&cluster, "metadata-3") > LOG_TAIL
+    });
+    assert!(members.iter().any(|member| data_of(&cluster, member).join("snapshots/damaged").exists()));
+    cluster.devnet("kill", "metadata-1", &[]);
+    cluster.assert_deep(&files);
+}
+
 /// Without its snapshots, the member's purged log has no starting state. It recovers completely from a
 /// snapshot of the leader's.
 #[test]

@@ -140,6 +140,18 @@ const EDGES: &[(&str, &[&str])] = &[
             "wmall-till",
         ],
     ),
+    (
+        "wmall-mirror",
+        &[
+            "wmall-archive",
+            "wmall-ledger",
+            "wmall-proto",
+            "wmall-kv",
+            "wmall-manifest",
+            "wmall-client-store",
+            "wmall-runtime",
+        ],
+    ),
     ("wmall-devnet", &["*"]),
     ("wmall-cli", &["*"]),
     ("wmall-tests", &["*"]),

@@ -191,7 +191,9 @@ impl BlockLog {
             replay_from: from.map(|(segment, offset)| Position { segment, offset }),
             ..options(chain, "blocks", SEGMENT_BYTES, QUEUE_BYTES)
         };
+        let mut has_replayed = false;
         let journal = Journal::open(disk, options, |found| {
+            has_replayed = true;
             let (height, place) = place_of(&found).ok_or("record is not a block")?;
             // The previous block's write failed for lack of space, and this one's succeeded. Skip this block:
             // both will be appended again, in order.
@@ -202,6 +204,13 @@ impl BlockLog {
             enter(&*index, (height, place), found.position).map_err(|e| e.to_string())
         });
         let journal = journal.map_err(|e| log_error("blocks", e))?;
+        if !has_replayed && from.is_some_and(|(segment, _)| journal.segments().first() <= Some(&segment)) {
+            index.distrust();
+            return Err(RunError::Folders(
+                "the block log has lost its last records; start the validator again to rebuild its index"
+                    .into(),
+            ));
+        }
         Ok(Self { directory: directory.to_path_buf(), journal, index, first: AtomicU64::new(first) })
     }
 

@@ -25,6 +25,7 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) struct Session {
     pub(crate) id: KeyId,
     pub(crate) grant: KeyGrant,
+    pub(crate) secret: String,
     pub(crate) client: Client,
 }
 
@@ -68,7 +69,7 @@ impl Sessions {
     }
 
     pub(crate) async fn get(&self, key: &str) -> S3Result<Arc<Session>> {
-        let id: KeyId = key.parse().map_err(|_| invalid_key())?;
+        let id = KeyId::of_name(key);
         let entry = self.keys.get_or_insert_with(&id, || Ok::<_, s3s::S3Error>(Arc::default()))?;
         let Some(session) = entry.younger_than(KEY_TTL) else { return self.look_up(id, entry).await };
         if entry.younger_than(KEY_TTL / 2).is_none() && entry.looking_up.try_lock().is_ok() {
@@ -89,7 +90,7 @@ impl Sessions {
             }
             let _permit = lookups.acquire().await;
             let started = Instant::now();
-            let grant = store.look_up_key(id).await.map_err(|error| match error.code() {
+            let (grant, secret) = store.look_up_secret(id).await.map_err(|error| match error.code() {
                 ErrorCode::NotFound => invalid_key(),
                 ErrorCode::Denied => gateway_rejected(),
                 _ => from_cluster(&error),
@@ -97,7 +98,7 @@ impl Sessions {
             let mut last = entry.last();
             let client =
                 last.take().map_or_else(|| store.acting_for(Some(id)), |(_, old)| old.client.clone());
-            Ok(last.insert((started, Arc::new(Session { id, grant, client }))).1.clone())
+            Ok(last.insert((started, Arc::new(Session { id, grant, secret, client }))).1.clone())
         });
         async {
             let found = tokio::time::timeout(LOOKUP_TIMEOUT, looking_up).await;

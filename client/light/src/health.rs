@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use wmall_proto::Address;
-use wmall_proto::health::{ACCESS_HELD, CODES, Finding, GATEWAY_CHECKS, Severity, chain_halt};
+use wmall_proto::health::{ACCESS_HELD, CODES, Finding, GATEWAY_CHECKS, Severity, UPKEEP_CODES, chain_halt};
 use wmall_proto::network::{CHAIN_NETWORK, STORE_NETWORK};
 
 use wmall_base::human::{show_bytes, show_ms};
@@ -295,6 +295,7 @@ pub fn finding_codes() -> Vec<&'static str> {
         .chain(of_chain)
         .chain(GATEWAY_CHECKS.iter().map(|check| check.code))
         .chain([ACCESS_HELD])
+        .chain(UPKEEP_CODES)
         .chain(STORE_NETWORK.codes)
         .chain(CHAIN_NETWORK.codes)
         .chain(crate::backlog::BACKLOG_CODES)

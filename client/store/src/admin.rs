@@ -70,7 +70,12 @@ impl Client {
     /// Only the [common errors](Client#errors).
     pub async fn jobs(&self) -> Result<Vec<JobView>, ClientError> {
         match self.inner.read(Query::Jobs).await? {
-            QueryReply::Jobs(jobs) => Ok(jobs),
+            QueryReply::Jobs(mut jobs) => {
+                let upkeep = self.upkeep().await?;
+                jobs.extend(upkeep.moves.into_iter().map(|job| job.view(upkeep.now_ms)));
+                jobs.sort_by_key(|view| std::cmp::Reverse(view.job.number));
+                Ok(jobs)
+            }
             _ => Err(unexpected().into()),
         }
     }

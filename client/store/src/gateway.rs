@@ -1,11 +1,12 @@
 //! Calls that gateways need, and that manage access keys and public buckets. They require feature level 5, and can
 //! fail with the [common errors](Client#errors).
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
 use wmall_manifest::{Manifest, verify_slice};
-use wmall_proto::access_key::{AccessKey, KeyGrant, KeyId, Secret};
+use wmall_proto::access_key::{AccessKey, ImportedKey, KeyGrant, KeyId, Secret};
 use wmall_proto::attributes::{Attributes, Multipart, Part, Purpose};
 use wmall_proto::challenge::LEAF;
 use wmall_proto::file::ListEntry;
@@ -67,9 +68,40 @@ impl Client {
 
     /// Returns what a key grants, or `NotFound` if it is not valid. For gateways only.
     pub async fn look_up_key(&self, id: KeyId) -> Result<KeyGrant, ClientError> {
+        Ok(self.look_up_secret(id).await?.0)
+    }
+
+    /// Like [`Client::look_up_key`], and also returns the secret that the key's clients sign with, which may be imported.
+    pub async fn look_up_secret(&self, id: KeyId) -> Result<(KeyGrant, String), ClientError> {
         match self.inner.ask(MetadataRequest::LookUpKey(id)).await? {
-            Response::Key(grant) => Ok(grant),
+            Response::Key(grant) => Ok((grant.clone(), grant.secret.expose())),
+            Response::ImportedKey(grant, imported) => Ok((grant, imported.secret)),
             _ => Err(unexpected().into()),
+        }
+    }
+
+    /// Like [`Client::create_key`], for a key of another S3 service. Requires feature level 7.
+    pub async fn import_key(
+        &self,
+        key: ImportedKey,
+        user: NodeName,
+        scopes: Vec<Scope>,
+        ttl: Option<Duration>,
+    ) -> Result<(), ClientError> {
+        let ttl_ms = ttl.map(|ttl| u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX));
+        self.administer(UserCommand::ImportKey { key, user, scopes, ttl_ms }).await
+    }
+
+    /// Returns the ids that the clients of imported keys use, by the ids that [`Client::keys`] lists.
+    pub async fn imported_keys(&self) -> Result<BTreeMap<KeyId, String>, ClientError> {
+        let mut all = BTreeMap::new();
+        loop {
+            match self.read_if_known(Query::ImportedKeys(all.keys().next_back().copied())).await? {
+                Some(QueryReply::ImportedKeys(names)) if !names.is_empty() => {
+                    all.extend(names.into_iter().map(|name| (KeyId::of_name(&name), name)))
+                }
+                _ => return Ok(all),
+            }
         }
     }
 

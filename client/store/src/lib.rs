@@ -25,11 +25,13 @@ mod network;
 mod passes;
 mod put;
 mod queues;
+mod raw;
 mod running;
 mod seal;
 mod sealed;
 mod sealed_objects;
 mod store;
+mod upkeep;
 mod verify;
 mod window;
 

@@ -173,7 +173,9 @@ impl Client {
         let endpoint = Endpoint::client(&identity)?;
         let members = Arc::new(Members::new(endpoint.clone(), &config.metadata));
         let renewal = Renewal { folder: config.identity_dir.clone(), by: RenewBy::Members(members.clone()) };
-        if identity.peer().is_due(wmall_base::clock::now_ms()) {
+        // A metadata node renews its certificate itself.
+        let renews = identity.peer().role != Role::Metadata;
+        if renews && identity.peer().is_due(wmall_base::clock::now_ms()) {
             let trying = renew(&renewal, &endpoint);
             if tokio::time::timeout(RENEWAL, trying).await.is_err() {
                 tracing::warn!(
@@ -182,7 +184,12 @@ impl Client {
                 );
             }
         }
-        let renewal = tokio::spawn(renewal.run(endpoint.clone(), |_| {}));
+        let renewal = renews.then(|| renewal.run(endpoint.clone(), |_| {}));
+        let renewal = tokio::spawn(async {
+            if let Some(renewal) = renewal {
+                renewal.await
+            }
+        });
         let running = Arc::new(Running::new());
         let looking = tokio::spawn({
             let running = running.clone();

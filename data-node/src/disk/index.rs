@@ -1,6 +1,6 @@
 //! The disk's index: maps each piece to its journal position, state and retention timestamp.
 //!
-//! The index is stored in sled, and is rebuilt from the journal whenever it cannot be trusted. The journal
+//! The index is stored in an LSM tree, and is rebuilt from the journal whenever it cannot be trusted. The journal
 //! position and commit feed position that it has reached are written atomically with each batch.
 //!
 //! A piece is retained while either of these holds:
@@ -28,7 +28,7 @@ use wmall_kv::{Store, StoreError};
 use wmall_proto::exact::lower;
 use wmall_proto::feed::PoolChunk;
 use wmall_proto::{ChunkId, PoolId};
-use wmall_runtime::view::{Buffered, OnDisk, SledStore};
+use wmall_runtime::view::{Buffered, LsmStore, OnDisk};
 
 use super::piece::{Entry, PieceHeader};
 pub(crate) use batch::IndexBatch;
@@ -66,12 +66,14 @@ impl Index {
     /// Opens the index. Also returns the journal position at which replay must resume; `None` means from the
     /// start.
     pub(crate) fn open(folder: &Path) -> Result<(Self, Option<Position>), StoreError> {
-        if let Some(store) = SledStore::open_trusted(folder)
+        // Releases up to 0.2.0 keep a sled database here, also after a downgrade.
+        if !folder.join("db").exists()
+            && let Some(store) = LsmStore::open_trusted(folder)
             && let Ok(opened) = Self::load(Arc::new(Buffered::new(store)))
         {
             return Ok(opened);
         }
-        Self::load(Arc::new(Buffered::new(SledStore::create_anew(folder)?)))
+        Self::load(Arc::new(Buffered::new(LsmStore::create_anew(folder)?)))
     }
 
     pub(crate) fn load(store: Arc<dyn Store>) -> Result<(Self, Option<Position>), StoreError> {
@@ -87,6 +89,15 @@ impl Index {
         let (reader, touched) = (IndexReader(store), BTreeSet::new());
         let (early, end) = (Some(HashMap::new()), position.map_or((0, 0), |p| (p.segment, p.offset)));
         Ok((Self { reader, counts, live_bytes, touched, early, end, fenced_before_ms }, position))
+    }
+
+    /// Empties the index, and records that unidentified data was lost.
+    pub(crate) fn clear(&mut self) -> Result<(), StoreError> {
+        self.reader.0.clear()?;
+        (*self, _) = Self::load(self.reader.0.clone())?;
+        let mut batch = IndexBatch::default();
+        self.set_lost(&mut batch, true);
+        self.apply(batch)
     }
 
     /// Ends replay mode once the whole journal has been replayed.
@@ -176,7 +187,10 @@ impl Index {
                 (old.located.state, old.held_until_ms)
             }
             // A piece discarded as corrupt may still have valid receipts, so keep its retention timestamp.
-            Some(trash) => (PieceState::Staged, trash.held_until_ms),
+            Some(trash) => {
+                batch.0.insert(kind_key(TRASH, &key), None);
+                (PieceState::Staged, trash.held_until_ms)
+            }
             None => (PieceState::Staged, self.early.as_mut().and_then(|e| e.remove(&key)).map_or(0, |e| e.0)),
         };
         let row_version = header.shard.map_or(0, |_| header.row_version);
@@ -367,9 +381,10 @@ impl Index {
 
     fn put(&self, batch: &mut IndexBatch, key: &PoolChunk, held: IndexEntry) {
         let state = held.located.state;
-        let mark = |on: bool| on.then(Vec::new);
-        batch.0.insert(kind_key(STAGED, key), mark(state == PieceState::Staged));
-        batch.0.insert(kind_key(TRASH, key), mark(state == PieceState::Trash));
+        batch.0.insert(kind_key(STAGED, key), (state == PieceState::Staged).then(Vec::new));
+        if state == PieceState::Trash {
+            batch.0.insert(kind_key(TRASH, key), Some(Vec::new()));
+        }
         batch.0.insert(piece_key(key), Some(encode_held(&held)));
     }
 

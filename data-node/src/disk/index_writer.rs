@@ -25,6 +25,8 @@ use super::stats::DiskStats;
 const BATCH: usize = 512;
 /// Interval between index flushes, which bounds how much of the journal the next start must replay.
 const FLUSH_EVERY: Duration = Duration::from_secs(5);
+/// Pieces from which the engine alone decides when to flush. Every few flushes rewrite up to 64 MiB of such an index.
+const LARGE_INDEX: u64 = 100_000;
 
 /// A piece's relocation by compaction.
 #[derive(Debug, Clone, Copy)]
@@ -140,7 +142,9 @@ impl IndexWriter {
             }
             // No timer is needed: the commit feed wakes this thread every second.
             if flushed.elapsed() >= FLUSH_EVERY {
-                self.index.reader().flush();
+                if self.index.counts.pieces < LARGE_INDEX {
+                    self.index.reader().flush();
+                }
                 flushed = Instant::now();
                 self.tombstones.append(&mut self.failed_tombstones);
                 self.write_tombstones();
@@ -163,7 +167,7 @@ impl IndexWriter {
         }
     }
 
-    /// Applies a batch of operations, catching panics in sled.
+    /// Applies a batch of operations, catching panics.
     ///
     /// After the first error or panic, every later batch fails too. Otherwise a later batch could advance the
     /// index position past the lost one.
@@ -245,7 +249,7 @@ impl IndexWriter {
             IndexOp::Barrier(reply) => {
                 self.apply()?;
                 self.index.reader().flush();
-                let _ = reply.send(!self.stats.failed());
+                let _ = reply.send(!self.stats.failed() && !self.index.reader().has_failed());
             }
             IndexOp::Retired(segment) => index.forget_segment(batch, segment),
             IndexOp::LossReported => {

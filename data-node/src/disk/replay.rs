@@ -26,6 +26,11 @@ pub(super) fn replay(
     let mut batch = IndexBatch::default();
     let mut waiting = 0;
     let (mut corrupt, mut lost) = (Vec::new(), false);
+    let mut has_covered = false;
+    // The damage and the stamps that a replay finds are stored only at its end, so a full one must not be resumed.
+    if covered.is_none() {
+        index.reader().set_trusted(false);
+    }
     let damaged = |damage: Damage<'_>| {
         tracing::error!(
             name: "a_damaged_place_in_the_disk_s_journal",
@@ -46,19 +51,28 @@ pub(super) fn replay(
         let entry = Entry::decode(found.kind, found.meta);
         let entry =
             entry.ok_or_else(|| format!("unknown or malformed journal record of kind {}", found.kind))?;
+        has_covered |= covered == Some(found.position);
         if covered.is_some_and(|c| found.position <= c) {
             return Ok(());
         }
         let entered = index.enter(&mut batch, &entry, found.position, found.payload_length);
         entered.map_err(|e| e.to_string())?;
         waiting += 1;
-        if waiting >= REPLAY_BATCH {
+        if waiting >= REPLAY_BATCH && covered.is_none() {
             waiting = 0;
             index.apply(std::mem::take(&mut batch)).map_err(|e| e.to_string())?;
         }
         Ok(())
     };
-    let journal = Journal::open_damaged(disk, options, replay, damaged)?;
+    let journal = Journal::open_damaged(disk.clone(), options.clone(), replay, damaged)?;
+    let there = journal.segments();
+    let is_retired = |segment| !there.contains(&segment) && there.last() > Some(&segment);
+    if covered.is_some_and(|at| !is_retired(at.segment)) && !has_covered && !lost && corrupt.is_empty() {
+        tracing::error!(name: "index_ahead_of_journal", "the disk's journal has lost its last records; rebuilding the index");
+        drop(journal);
+        index.clear()?;
+        return self::replay(disk, Options { replay_from: None, ..options }, index, None, stats);
+    }
     for (key, position) in corrupt {
         stats.add_corrupt(key);
         // The piece becomes trash; the index writer appends its tombstone at startup.
@@ -70,10 +84,12 @@ pub(super) fn replay(
         index.set_lost(&mut batch, true);
     }
     // A segment may have been deleted without the index recording it.
-    let there = journal.segments();
     let gone: Vec<u64> = index.live_bytes.keys().copied().filter(|s| !there.contains(s)).collect();
     gone.into_iter().for_each(|segment| index.forget_segment(&mut batch, segment));
     index.apply(batch)?;
     index.replayed();
+    if covered.is_none() {
+        index.reader().set_trusted(true);
+    }
     Ok(journal)
 }

@@ -121,8 +121,10 @@ fn segment_size(config: &DiskConfig) -> u64 {
 /// for the index and for segments being created or compacted.
 pub(crate) fn open_files(config: &DiskConfig) -> u64 {
     const EXTRA_FILES: u64 = 32;
+    const MAX_OPEN_TABLES: u64 = 256;
     let can_have = volume::size(&config.path).unwrap_or(u64::MAX);
-    config.max_bytes.min(can_have).div_ceil(segment_size(config)) + EXTRA_FILES
+    let segments = config.max_bytes.min(can_have).div_ceil(segment_size(config));
+    segments + segments.min(MAX_OPEN_TABLES) + EXTRA_FILES
 }
 
 impl DiskStore {
@@ -131,7 +133,10 @@ impl DiskStore {
         let superblock = Superblock::load(&config.path)?;
         let lock = FolderLock::acquire(&config.path)?;
         let (index, replay_from) = Index::open(&config.path.join("index"))?;
-        let disk = RealDisk::open(config.path.join("segments"))?.keeping_free(RESERVED_FREE_BYTES);
+        // Compacting the index writes new tables before it deletes the old ones.
+        let for_index = (config.max_bytes >> 10).min(256 << 20);
+        let disk =
+            RealDisk::open(config.path.join("segments"))?.keeping_free(RESERVED_FREE_BYTES + for_index);
         #[cfg(feature = "testing")]
         let disk = crate::injected::InjectedDisk(disk);
         let disk = Arc::new(TimedDisk::new(disk, config.name.as_str()));

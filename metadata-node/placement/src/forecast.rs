@@ -12,15 +12,12 @@ use wmall_proto::capacity::{CapacityLevel, CapacityReport, Crossing, Forecast, P
 use wmall_proto::{NodeName, ZoneName};
 
 use crate::capacity::{DiskSpace, PoolNeed, overall_ppm};
+use crate::savings::{DAY, Savings};
 
-/// One day in milliseconds.
-const DAY: u64 = 86_400_000;
 /// Maximum number of samples used per window, because the number of pairs is quadratic.
 const MAX_SAMPLES: usize = 200;
 /// Minimum number of samples needed for a forecast.
 const MIN_SAMPLES: usize = 4;
-/// How far ahead a forecast reaches, in milliseconds.
-const HORIZON: u64 = 100 * 365 * DAY;
 /// Maximum number of additional nodes that a forecast recommends.
 const MAX_PEERS: u32 = 1000;
 
@@ -37,30 +34,43 @@ pub struct Space<'a> {
 
 /// Computes the capacity forecast. Returns `None` if there are too few samples or nothing is stored.
 pub fn forecast(samples: &[UsageSample], space: Space<'_>, now_ms: u64) -> Option<Forecast> {
+    forecast_with(samples, samples, &Savings::default(), space, now_ms)
+}
+
+/// Like [`forecast`], and allows for moves between pools and lifecycle rules. `gross` are the samples without their past
+/// effect, and `savings` is their future effect.
+pub fn forecast_with(
+    samples: &[UsageSample],
+    gross: &[UsageSample],
+    savings: &Savings,
+    space: Space<'_>,
+    now_ms: u64,
+) -> Option<Forecast> {
     let last = samples.last()?;
     if samples.len() < MIN_SAMPLES || last.needed_bytes == 0 || space.report.ratio_ppm == 0 {
         return None;
     }
-    let windows = [30 * DAY, 7 * DAY].map(|days| slopes(samples, last.at_ms.saturating_sub(days)));
+    let windows = [30 * DAY, 7 * DAY].map(|days| slopes(gross, last.at_ms.saturating_sub(days)));
     let [long, short] = &windows;
     let p50 = percentile(long, 50)?;
     let p90 = percentile(long, 90)?.max(percentile(short, 90).unwrap_or(p50)).max(p50);
+    let span_ms = last.at_ms.saturating_sub(samples[0].at_ms);
     let crossing = |ratio_ppm: u64| {
         let reached = space.report.ratio_ppm >= ratio_ppm;
         // Assume that the ratio grows in proportion to the stored bytes.
         let full = last.needed_bytes as f64 * ratio_ppm as f64 / space.report.ratio_ppm as f64;
         let left = full - last.needed_bytes as f64;
         let at = |slope: f64| {
-            let ms = left / slope;
-            let in_sight = !reached && slope > 0.0 && ms < HORIZON as f64;
-            in_sight.then(|| now_ms.max(last.at_ms) + ms as u64)
+            let ms = if reached { None } else { savings.time_to_grow(left, slope * DAY as f64, span_ms) };
+            ms.map(|ms| now_ms.max(last.at_ms) + ms)
         };
         Crossing { ratio_ppm, reached, p50_ms: at(p50), p90_ms: at(p90) }
     };
-    let growth = (p50 * (90 * DAY) as f64).max(0.0) / last.needed_bytes as f64;
+    let growth = savings.daily_growth(p50 * DAY as f64, span_ms).take(90).sum::<f64>().max(0.0)
+        / last.needed_bytes as f64;
     Some(Forecast {
         samples: samples.len() as u32,
-        span_ms: last.at_ms.saturating_sub(samples[0].at_ms),
+        span_ms,
         growth_per_day: (p50 * DAY as f64) as i64,
         growth_per_day_p90: (p90 * DAY as f64) as i64,
         crossings: [CapacityLevel::WARNING_PPM, CapacityLevel::DANGER_PPM, 1_000_000].map(crossing).into(),

@@ -1,4 +1,4 @@
-//! Streams an object to the browser. A metadata node may not read pieces, so this uses the identity of a user.
+//! Streams an object to the browser. This uses the identity of a user, whose scopes limit what can be downloaded.
 
 use std::path::Path;
 

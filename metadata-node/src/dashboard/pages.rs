@@ -191,7 +191,9 @@ impl Dashboard {
 
     async fn overview(&self, seen: &Seen, user: &str, show: fn(&Overview<'_>) -> String) -> String {
         let (samples, events) = (self.watch.samples(), self.events(&seen.status).await);
-        let jobs = crate::status::jobs_under_way(&self.state, seen.status.now_ms);
+        let mut jobs = crate::status::jobs_under_way(&self.state, seen.status.now_ms);
+        let moves = seen.upkeep.moves.iter().filter(|stored| !stored.job.state.has_ended());
+        jobs.extend(moves.map(|stored| stored.clone().view(seen.status.now_ms)));
         let validators = match &self.chain {
             Some(chain) => Some(chain.validators().await),
             None => None,
@@ -205,6 +207,7 @@ impl Dashboard {
             validators: validators.as_deref(),
             other_findings: &[
                 gateway_health(&seen.gateways),
+                seen.upkeep.findings(),
                 seen.network.findings(&STORE_NETWORK),
                 access_health(self.state.is_access_held().unwrap_or_default()),
                 self.chain_findings().unwrap_or_default(),

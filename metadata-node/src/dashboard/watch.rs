@@ -9,9 +9,10 @@ use std::time::{Duration, Instant};
 use tokio::sync::{Notify, watch};
 use wmall_dashboard::{Sample, TRAFFIC_SPAN_MS, Traffic};
 use wmall_proto::health::GatewayStatus;
+use wmall_proto::health::Upkeep;
 use wmall_proto::network::NetworkStatus;
-use wmall_proto::release::{GATEWAYS, WIDE_AREA};
-use wmall_proto::rpc::{MetadataRequest, Response};
+use wmall_proto::release::{GATEWAYS, LIFECYCLE, WIDE_AREA};
+use wmall_proto::rpc::{MetadataRequest, Query, QueryReply, Response};
 use wmall_proto::status::ClusterStatus;
 use wmall_transport::{Endpoint, Members};
 
@@ -34,6 +35,7 @@ pub(super) struct Seen {
     pub(super) status: Arc<ClusterStatus>,
     pub(super) gateways: Arc<[GatewayStatus]>,
     pub(super) network: Arc<NetworkStatus>,
+    pub(super) upkeep: Arc<Upkeep>,
     pub(super) at: Instant,
 }
 
@@ -123,7 +125,15 @@ impl StatusWatch {
         } else {
             NetworkStatus::default()
         };
-        Some(Seen { status, gateways: gateways.into(), network: network.into(), at: Instant::now() })
+        let upkeep =
+            if status.feature_level >= LIFECYCLE { self.ask_for_upkeep().await? } else { Upkeep::default() };
+        Some(Seen {
+            status,
+            upkeep: upkeep.into(),
+            gateways: gateways.into(),
+            network: network.into(),
+            at: Instant::now(),
+        })
     }
 
     /// Calls the leader, through another member if the link to it is broken.
@@ -143,6 +153,20 @@ impl StatusWatch {
             Response::Network(network) => Some(network),
             _ => None,
         }
+    }
+
+    async fn ask_for_upkeep(&self) -> Option<Upkeep> {
+        let upkeep = match is_leader(&self.source.raft) {
+            true => self.source.upkeep().ok()?,
+            false => match self
+                .ask_leader(MetadataRequest::Read { linearizable: false, query: Query::Upkeep })
+                .await?
+            {
+                Response::Read(QueryReply::Upkeep(upkeep)) => upkeep,
+                _ => return None,
+            },
+        };
+        Some(upkeep.for_viewers())
     }
 
     async fn ask_for_gateways(&self) -> Option<Vec<GatewayStatus>> {

@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use tracing::Instrument;
 use wmall_proto::access_key::Secret;
-use wmall_proto::grant::Enforcement;
 use wmall_proto::{ErrorCode, Release, RpcError};
 use wmall_state::command::{Command, Due, Operate};
 use wmall_state::{NO_EPOCH, State};
@@ -115,7 +114,7 @@ impl Collector {
         if now > self.state.clock().now_ms.saturating_add(TICK_MS) {
             self.proposer.propose(None, Command::Tick).await?;
         }
-        let mut more = self.state.enforcement().map_err(RpcError::internal)? == Enforcement::Indexing;
+        let mut more = self.state.is_indexing().map_err(RpcError::internal)?;
         if more {
             self.proposer
                 .propose(None, Command::PrepareGrants(Secret(wmall_runtime::random::bytes())))

@@ -3,8 +3,8 @@
 use std::collections::HashSet;
 use std::time::Instant;
 
-use wmall_placement::{DiskSpace, PoolNeed, capacity, forecast};
-use wmall_proto::capacity::{CapacityPlan, CapacityReport, Forecast, UsageSample};
+use wmall_placement::{DiskSpace, PoolNeed, capacity, forecast_with};
+use wmall_proto::capacity::{CapacityPlan, CapacityReport, Forecast};
 use wmall_proto::topology::Topology;
 use wmall_proto::{ErrorCode, NodeName, RpcError};
 use wmall_state::Counters;
@@ -96,12 +96,13 @@ impl Space {
     /// Forecasts from past usage samples when the cluster will be full.
     pub(crate) fn forecast(
         &self,
-        samples: &[UsageSample],
+        state: &wmall_state::State,
+        savings: &wmall_placement::Savings,
         report: &CapacityReport,
         now_ms: u64,
     ) -> Option<Forecast> {
         let space = wmall_placement::Space { disks: &self.disks, pools: &self.pools, report };
-        forecast(samples, space, now_ms)
+        forecast_with(&state.samples(), &state.gross_samples().ok()?, savings, space, now_ms)
     }
 }
 

@@ -32,6 +32,7 @@ use wmall_journal::{
 use wmall_runtime::TimedDisk;
 
 use super::committed::CommittedMark;
+use super::size_policy::{Amount, Positions, Wanted};
 use super::wire::{
     BLANK, Entry, MEMBERSHIP, NORMAL, decode_log_id, decode_payload, encode_log_id, encode_payload,
 };
@@ -221,15 +222,10 @@ impl LogStore {
 
     /// Decides from the entries' sizes whether to take a snapshot and how far to purge; see
     /// [`super::size_policy::wanted`].
-    pub(super) fn wanted(
-        &self,
-        covered: u64,
-        applied: u64,
-        bounds: (u64, u64),
-    ) -> super::size_policy::Wanted {
+    pub(super) fn wanted(&self, at: Positions, interval: Amount) -> Wanted {
         let index = self.lock();
         let entries = index.entries.iter().map(|(&at, located)| (at, u64::from(located.length)));
-        super::size_policy::wanted(entries, covered, applied, bounds)
+        super::size_policy::wanted(entries, at, interval)
     }
 
     /// Returns the last saved vote.

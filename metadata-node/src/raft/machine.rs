@@ -3,7 +3,6 @@
 use std::fs::File;
 use std::io;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use openraft::storage::RaftStateMachine;
@@ -17,13 +16,9 @@ use wmall_state::State;
 
 use super::position::{members_to_raft, members_to_state, to_raft, to_state};
 use super::snapshot::SnapshotFolder;
+use super::transfers::ticking;
 use super::wire::Entry;
 use crate::types::{Member, TypeConfig};
-
-/// Maximum time to delay a new snapshot while the previous one is being sent to another member. The transfer
-/// is checked every `POLL_INTERVAL`. The wait also ends if the log grows too large (`snapshot_trigger.rs`).
-const MAX_SNAPSHOT_DELAY: Duration = Duration::from_secs(600);
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Maximum number of entries applied in one atomic write batch.
 const APPLY_BATCH: usize = 64;
@@ -80,10 +75,6 @@ fn apply_in_batches(
 
 impl RaftSnapshotBuilder<TypeConfig> for Machine {
     async fn build_snapshot(&mut self) -> Result<Snapshot<TypeConfig>, StorageError<u64>> {
-        let until = Instant::now() + MAX_SNAPSHOT_DELAY;
-        while self.snapshots.should_delay_next() && Instant::now() < until {
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
         let (state, snapshots) = (self.state.clone(), self.snapshots.clone());
         let saved = tokio::task::spawn_blocking(move || snapshots.save(&state)).await;
         let saved = saved.map_err(|_| failed(ErrorVerb::Write, &worker_thread_died()))?;
@@ -152,8 +143,8 @@ impl RaftStateMachine<TypeConfig> for Machine {
         let installed = tokio::task::spawn_blocking(move || {
             let path = snapshots.accept(&mut received)?;
             snapshots.restore(&path, &state)
-        })
-        .await;
+        });
+        let installed = ticking(installed, || folder.transfers.record_receiving()).await;
         // Fail the log purge that is waiting for this snapshot.
         if !matches!(installed, Ok(Ok(_))) {
             folder.fail();
@@ -164,9 +155,10 @@ impl RaftStateMachine<TypeConfig> for Machine {
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot<TypeConfig>>, StorageError<u64>> {
-        let newest = self.snapshots.newest().map_err(|e| failed(ErrorVerb::Read, &e))?;
-        let Some((meta, path)) = newest else { return Ok(None) };
-        let file = File::open(path).map_err(|e| failed(ErrorVerb::Read, &e))?;
-        Ok(Some(Snapshot { meta, snapshot: Box::new(tokio::fs::File::from_std(file)) }))
+        let this = self.clone();
+        let current = tokio::task::spawn_blocking(move || this.snapshots.current(&this.state)).await;
+        let current = current.map_err(|_| failed(ErrorVerb::Read, &worker_thread_died()))?;
+        let current = current.map_err(|e| failed(ErrorVerb::Read, &e))?;
+        Ok(current.map(|(meta, file)| Snapshot { meta, snapshot: Box::new(tokio::fs::File::from_std(file)) }))
     }
 }

@@ -14,6 +14,7 @@ mod remote;
 mod size_policy;
 mod snapshot;
 mod snapshot_trigger;
+mod transfers;
 mod wire;
 
 pub(crate) use leadership::{is_leader, leader, leads_majority};
@@ -24,4 +25,4 @@ pub use peers::NotAMember;
 pub(crate) use peers::{Peers, hello_all};
 pub(crate) use remote::Remote;
 pub use snapshot::{SnapshotError, SnapshotFolder, SnapshotSummary};
-pub(crate) use snapshot_trigger::snapshots_by_bytes;
+pub(crate) use snapshot_trigger::trigger_snapshots;

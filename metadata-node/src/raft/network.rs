@@ -11,12 +11,13 @@ use openraft::raft::{
 };
 use serde::Serialize;
 use wmall_proto::rpc::{RaftCall, RaftRequest, RaftResponse, Response};
-use wmall_proto::{RpcError, codec};
+use wmall_proto::{ErrorCode, RpcError, codec};
 
 use super::appends::Appends;
 use super::peers::Peers;
-use super::remote::Remote;
+use super::remote::{Remote, lost};
 use super::snapshot::SnapshotFolder;
+use super::transfers::ticking;
 use super::wire::{Envelope, WireEntry, decode, from_json, from_wire, malformed, to_json};
 use crate::types::{Member, Raft, TypeConfig};
 
@@ -40,6 +41,8 @@ pub struct Peer {
     remote: Remote,
     appends: Appends,
     snapshots: Arc<SnapshotFolder>,
+    /// Whether the snapshot that is being sent has failed its verification.
+    is_sending_damaged: bool,
 }
 
 impl RaftNetworkFactory<TypeConfig> for Network {
@@ -47,7 +50,21 @@ impl RaftNetworkFactory<TypeConfig> for Network {
 
     async fn new_client(&mut self, id: u64, node: &Member) -> Peer {
         let remote = Remote { peers: self.0.clone(), id, member: node.clone() };
-        Peer { appends: Appends::new(remote.clone()), remote, snapshots: self.1.clone() }
+        Peer {
+            appends: Appends::new(remote.clone()),
+            remote,
+            snapshots: self.1.clone(),
+            is_sending_damaged: false,
+        }
+    }
+}
+
+impl Peer {
+    /// Keeps the log after `index` for this member while `work` runs.
+    fn holding_log<F: Future>(&self, index: u64, work: F) -> impl Future<Output = F::Output> {
+        let transfers = &self.snapshots.transfers;
+        let member = self.remote.id;
+        ticking(work, move || transfers.record_sending(member, index))
     }
 }
 
@@ -66,10 +83,23 @@ impl RaftNetwork<TypeConfig> for Peer {
         _: RPCOption,
     ) -> Result<InstallSnapshotResponse<u64>, RPCError<u64, Member, RaftError<u64, InstallSnapshotError>>>
     {
-        self.snapshots.record_sending();
+        let index = request.meta.last_log_id.map_or(0, |id| id.index);
+        let snapshots = self.snapshots.clone();
+        if request.offset == 0 {
+            self.is_sending_damaged = snapshots.size(index).is_none();
+        }
+        // A damaged snapshot would stop its receiver. Verifying it last costs nothing while that member is down.
+        if request.done {
+            let verifying = tokio::task::spawn_blocking(move || snapshots.discard_if_damaged(index));
+            let verifying = self.remote.peers.replication.track(self.snapshots.reporting(verifying));
+            self.is_sending_damaged |= self.holding_log(index, verifying).await.unwrap_or(true);
+        }
+        if self.is_sending_damaged {
+            return Err(lost(RpcError::new(ErrorCode::Unreachable, "the snapshot is damaged")));
+        }
         let InstallSnapshotRequest { vote, meta, offset, data, done } = request;
         let bytes = codec::encode(&Envelope { head: to_json(&(vote, meta, offset, done)), tail: data });
-        self.remote.call(RaftRequest::Snapshot(bytes), SNAPSHOT_TIMEOUT).await
+        self.holding_log(index, self.remote.call(RaftRequest::Snapshot(bytes), SNAPSHOT_TIMEOUT)).await
     }
 
     async fn vote(
@@ -92,6 +122,7 @@ pub async fn answer(raft: &Raft, peers: &Peers, call: RaftCall) -> Result<Respon
             peers.hear(&call, vote)?;
             let entries = envelope.tail.into_iter().map(from_wire).collect::<Result<_, _>>()?;
             let request = AppendEntriesRequest { vote, prev_log_id, entries, leader_commit };
+            wait_for_applying(raft, &request).await;
             RaftResponse::Append(outcome(raft.append_entries(request).await)?)
         }
         RaftRequest::Snapshot(bytes) => {
@@ -108,6 +139,21 @@ pub async fn answer(raft: &Raft, peers: &Peers, call: RaftCall) -> Result<Respon
         RaftRequest::Forward(_) => return Err(malformed("a forwarded call cannot be forwarded again")),
     };
     Ok(peers.answer(response))
+}
+
+/// Slows a member that is catching up. openraft queues committed entries in memory until they are applied.
+async fn wait_for_applying(raft: &Raft, request: &AppendEntriesRequest<TypeConfig>) {
+    const MAX_UNAPPLIED: u64 = 512;
+    const MAX_DELAY: Duration = Duration::from_millis(500);
+    let index = |id: Option<openraft::LogId<u64>>| id.map_or(0, |id| id.index);
+    let queued = index(request.prev_log_id.min(request.leader_commit));
+    if !request.entries.is_empty() {
+        let mut metrics = raft.metrics();
+        let applied = metrics.wait_for(|now| {
+            queued.min(now.last_log_index.unwrap_or(0)) <= index(now.last_applied) + MAX_UNAPPLIED
+        });
+        let _ = tokio::time::timeout(MAX_DELAY, applied).await;
+    }
 }
 
 /// Encodes openraft's result for the response. A fatal error, after which Raft has stopped, becomes an RPC

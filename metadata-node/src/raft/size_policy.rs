@@ -1,85 +1,117 @@
-//! Decides from the log's size in bytes when a snapshot is due and how much of the log can be purged.
+//! Decides when a snapshot is due and how much of the log can be purged.
+//!
+//! The log between two snapshots grows with the state, so that the work of all snapshots is linear in the writes.
 
-/// Bytes of applied entries since the last snapshot at which a new snapshot is due.
-pub(crate) const SNAPSHOT_BYTES: u64 = 256 << 20;
+/// The least bytes of log between two snapshots.
+const MIN_LOG_BYTES: u64 = 256 << 20;
+/// Bytes of a snapshot that one byte, and one entry, of the log pay for.
+const PER_LOG_BYTE: u64 = 3;
+const PER_ENTRY: u64 = 8 << 10;
+/// Bounds the log's index, which takes about 200 bytes of memory per entry.
+const MAX_ENTRIES: u64 = 1_000_000;
+/// The log that is kept before a snapshot, so that slightly lagging members can catch up from it.
+pub(super) const TAIL: Amount = Amount { entries: 2_000, bytes: 64 << 20 };
+/// The log of this many earlier snapshots is kept for a member that is catching up.
+const HELD_INTERVALS: u64 = 3;
 
-/// Multiple of the snapshot threshold at which a new snapshot no longer waits for a transfer to another
-/// member.
-const OVERDUE: u64 = 4;
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct Amount {
+    pub(super) entries: u64,
+    pub(super) bytes: u64,
+}
 
-/// Bytes of entries kept before a snapshot, so that slightly lagging members can catch up from the log.
-pub(crate) const TAIL_BYTES: u64 = 64 << 20;
+impl Amount {
+    /// Returns how much log makes the next snapshot due, after one of `snapshot_bytes`.
+    pub(super) fn interval(min_entries: u64, snapshot_bytes: u64) -> Self {
+        Self {
+            entries: min_entries.max(MAX_ENTRIES.min(snapshot_bytes / PER_ENTRY)),
+            bytes: MIN_LOG_BYTES.max(snapshot_bytes / PER_LOG_BYTE),
+        }
+    }
+
+    fn add(&mut self, bytes: u64) {
+        self.entries += 1;
+        self.bytes += bytes;
+    }
+
+    fn exceeds(self, limit: Self, times: u64) -> bool {
+        self.entries > limit.entries.saturating_mul(times) || self.bytes > limit.bytes.saturating_mul(times)
+    }
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Positions {
+    /// The last entry in the newest snapshot.
+    pub(super) covered: u64,
+    pub(super) applied: u64,
+    /// A member that is installing a snapshot, or catching up after one, needs the entries after this index.
+    pub(super) held: Option<u64>,
+}
 
 /// The maintenance that the log's size calls for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Wanted {
     pub(super) snapshot: bool,
-    /// Whether the snapshot is too urgent to wait for a transfer in progress.
-    pub(super) overdue: bool,
     /// Index up to which entries can be purged, inclusive.
     pub(super) purge: Option<u64>,
 }
 
-/// Decides whether a snapshot is due and how far to purge.
-///
-/// `entries` yields each entry's index and size, in log order. Entries up to `covered` are in a snapshot, and
-/// entries up to `applied` could be included in the next one.
+/// `entries` yields each entry's index and size, in log order.
 pub(super) fn wanted(
     entries: impl DoubleEndedIterator<Item = (u64, u64)>,
-    covered: u64,
-    applied: u64,
-    (snapshot_bytes, tail_bytes): (u64, u64),
+    at: Positions,
+    interval: Amount,
 ) -> Wanted {
-    let (mut behind, mut below, mut purge) = (0u64, 0u64, None);
-    for (index, length) in entries.rev() {
-        if index > applied {
+    let mut uncovered = Amount::default();
+    let mut kept = Amount::default();
+    let mut purge = None;
+    for (index, length) in entries.rev().filter(|(index, _)| *index <= at.applied) {
+        if index > at.covered {
+            uncovered.add(length);
             continue;
         }
-        if index > covered {
-            behind = behind.saturating_add(length);
-            continue;
-        }
-        below = below.saturating_add(length);
-        if below > tail_bytes {
+        kept.add(length);
+        let is_held = at.held.is_some_and(|held| index >= held) && !kept.exceeds(interval, HELD_INTERVALS);
+        if kept.exceeds(TAIL, 1) && !is_held {
             purge = Some(index);
             break;
         }
     }
-    let overdue = behind >= snapshot_bytes.saturating_mul(OVERDUE);
-    Wanted { snapshot: behind >= snapshot_bytes, overdue, purge }
+    Wanted { snapshot: uncovered.exceeds(interval, 1), purge }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn of(lengths: &[u64], covered: u64, applied: u64) -> (bool, Option<u64>) {
-        let entries = lengths.iter().enumerate().map(|(i, &length)| (i as u64 + 1, length));
-        let Wanted { snapshot, purge, .. } = wanted(entries, covered, applied, (100, 20));
+    fn of(length: u64, covered: u64, applied: u64, held: Option<u64>) -> (bool, Option<u64>) {
+        let entries = (1..=applied + 5).map(|index| (index, length));
+        let Wanted { snapshot, purge } =
+            wanted(entries, Positions { covered, applied, held }, Amount::interval(5000, 0));
         (snapshot, purge)
     }
 
     #[test]
-    fn few_long_entries_make_a_snapshot_due() {
-        assert_eq!(of(&[], 0, 0), (false, None));
-        assert_eq!(of(&[1; 50], 0, 50), (false, None), "many short ones do not");
-        assert_eq!(of(&[40, 40, 40], 0, 3), (true, None));
-        assert_eq!(of(&[40, 40, 40], 0, 2), (false, None), "what is not applied can't be in one");
-        assert_eq!(of(&[40, 40, 40], 1, 3), (false, Some(1)), "what one covers is not counted again");
+    fn entries_or_bytes_make_a_snapshot_due_and_bound_the_tail() {
+        assert_eq!([of(1, 0, 5000, None), of(1, 0, 5001, None)], [(false, None), (true, None)]);
+        assert_eq!(of(1, 5000, 5001, None), (false, Some(3000)));
+        assert_eq!(of(4 << 20, 20, 85, None), (true, Some(4)));
     }
 
     #[test]
-    fn a_log_that_has_grown_too_long_waits_for_no_snapshot_under_way() {
-        let overdue =
-            |bytes: u64, covered| wanted([(1, 10), (2, bytes)].into_iter(), covered, 2, (100, 20)).overdue;
-        assert!(!overdue(389, 0) && overdue(390, 0));
-        assert!(!overdue(399, 1) && !overdue(400, 2), "what one covers is not counted again");
+    fn the_log_is_held_for_an_installing_member_up_to_a_limit() {
+        assert_eq!(of(1, 10_000, 10_000, Some(700)), (false, Some(699)));
+        assert_eq!(of(1, 20_000, 20_000, Some(700)), (false, Some(5000)));
     }
 
     #[test]
-    fn the_tail_below_a_snapshot_has_a_bound() {
-        assert_eq!(of(&[5; 10], 10, 10), (false, Some(6)), "four of five bytes stay");
-        assert_eq!(of(&[5, 5, 5, 5], 4, 4), (false, None));
-        assert_eq!(of(&[5, 5, 30, 5, 90], 4, 5), (false, Some(3)));
+    fn snapshot_work_is_linear_in_the_files() {
+        let mut files = 0;
+        let mut written = 0;
+        while files < 1_000_000_000 {
+            files += Amount::interval(1, files * 400).bytes / 250;
+            written += files;
+        }
+        assert!(written < 4 * files);
     }
 }

@@ -3,13 +3,16 @@
 //! The layout is in `docs/formats.md`. A file is written under a temporary name, fsynced and renamed, and its
 //! directory is fsynced. Only then is openraft told about it and allowed to purge the log entries it covers.
 
+mod streams;
+
 use schemars::JsonSchema;
 use std::fs::{self, File};
+use std::io::BufRead;
 use std::io::{self, BufReader, BufWriter, Read, Seek, Write};
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
-use std::time::{Duration, Instant};
 
 use openraft::SnapshotMeta;
 use tokio::sync::watch;
@@ -17,7 +20,9 @@ use wmall_kv::StoreError;
 
 use wmall_state::{Audit, Auditor, State};
 
+use self::streams::{Hashing, Syncing};
 use super::position::{members_to_raft, to_raft};
+use super::transfers::{Transfers, ticking};
 use crate::types::Member;
 
 const MAGIC: &[u8; 8] = b"WMALLSNP";
@@ -27,10 +32,14 @@ const VERSION_OF_FORMAT_1: u32 = 3;
 const END: u32 = u32::MAX;
 /// Maximum accepted length of a key or value, in bytes.
 const MAX_FIELD: u32 = 64 << 20;
-/// A snapshot transfer counts as in progress until no part has been sent for this long.
-const TRANSFER_IDLE_AFTER: Duration = Duration::from_secs(15);
+/// The end of a file within which its Raft metadata is searched, in bytes.
+const TRAILER: u64 = 64 << 10;
+/// Size of the read and write buffers. BLAKE3 is fast only on long inputs.
+const BUFFER: usize = 256 << 10;
 /// Number of snapshots to keep.
 const KEEP: usize = 2;
+/// Name of the last snapshot that failed its verification.
+const DAMAGED: &str = "damaged";
 
 pub(crate) type Meta = SnapshotMeta<u64, Member>;
 
@@ -74,36 +83,11 @@ pub struct SnapshotFolder {
     cluster: [u8; 16],
     /// Index of the newest durable snapshot. `None` after a received snapshot has failed to install.
     published: watch::Sender<Option<u64>>,
-    /// When part of a snapshot was last sent to another member.
-    sent: Mutex<Option<Instant>>,
-    /// Whether the next snapshot is too urgent to wait for a transfer in progress.
-    overdue: AtomicBool,
-}
-
-/// A reader or writer that hashes all bytes that pass through it.
-struct Hashing<T> {
-    inner: T,
-    hasher: blake3::Hasher,
-}
-
-impl<W: Write> Write for Hashing<W> {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let n = self.inner.write(bytes)?;
-        self.hasher.update(&bytes[..n]);
-        Ok(n)
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        self.inner.flush()
-    }
-}
-
-impl<R: Read> Read for Hashing<R> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let n = self.inner.read(buffer)?;
-        self.hasher.update(&buffer[..n]);
-        Ok(n)
-    }
+    pub(crate) transfers: Transfers,
+    /// Held while a snapshot is built.
+    building: Mutex<()>,
+    /// Bytes of snapshots that have been read or written, as a measure of progress.
+    processed: AtomicU64,
 }
 
 impl SnapshotFolder {
@@ -116,8 +100,14 @@ impl SnapshotFolder {
                 fs::remove_file(path)?;
             }
         }
-        let (published, sent, overdue) = (watch::Sender::new(None), Mutex::default(), AtomicBool::new(false));
-        let opened = Self { folder: folder.to_path_buf(), cluster, published, sent, overdue };
+        let opened = Self {
+            folder: folder.to_path_buf(),
+            cluster,
+            published: watch::Sender::new(None),
+            transfers: Transfers::default(),
+            building: Mutex::default(),
+            processed: AtomicU64::new(0),
+        };
         let reached = opened.list()?.iter().filter_map(|path| index_of(path)).max();
         opened.published.send_replace(Some(reached.unwrap_or(0)));
         Ok(opened)
@@ -134,25 +124,80 @@ impl SnapshotFolder {
         self.published.send_replace(None);
     }
 
-    /// Records that part of a snapshot is being sent to another member.
-    pub(crate) fn record_sending(&self) {
-        *self.sent.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+    /// Runs `work`, and reports progress to its caller while snapshots are being read or written.
+    pub(crate) async fn reporting<T>(&self, work: impl Future<Output = T>) -> T {
+        let mut seen = self.processed.load(Ordering::Relaxed);
+        ticking(work, || {
+            let processed = self.processed.load(Ordering::Relaxed);
+            if std::mem::replace(&mut seen, processed) != processed {
+                wmall_transport::progress::report();
+            }
+        })
+        .await
     }
 
-    /// Sets whether the log has grown too large for the next snapshot to be delayed.
-    pub(super) fn set_overdue(&self, overdue: bool) {
-        self.overdue.store(overdue, Ordering::Relaxed);
+    fn count(&self, bytes: usize) {
+        self.processed.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
-    /// Returns whether the next snapshot should wait for a transfer in progress. A new snapshot would purge
-    /// the log entries that the receiving member needs next.
-    pub(super) fn should_delay_next(&self) -> bool {
-        self.is_sending() && !self.overdue.load(Ordering::Relaxed)
+    /// Copies a file, with progress.
+    fn copy(&self, from: impl Read, mut to: impl FnMut(&[u8]) -> io::Result<()>) -> io::Result<()> {
+        let mut from = BufReader::with_capacity(BUFFER, from);
+        while let bytes @ [_, ..] = from.fill_buf()? {
+            let length = bytes.len();
+            to(bytes)?;
+            from.consume(length);
+            self.count(length);
+        }
+        Ok(())
     }
 
-    fn is_sending(&self) -> bool {
-        let sent = *self.sent.lock().unwrap_or_else(PoisonError::into_inner);
-        sent.is_some_and(|at| at.elapsed() < TRANSFER_IDLE_AFTER)
+    /// Returns the size of the snapshot at a log index, if it exists.
+    pub(super) fn size(&self, index: u64) -> Option<u64> {
+        Some(fs::metadata(self.folder.join(file_name(index))).ok()?.len())
+    }
+
+    /// Verifies the snapshot at a log index. If it is damaged, sets it aside and returns true.
+    pub(super) fn discard_if_damaged(&self, index: u64) -> bool {
+        let path = self.folder.join(file_name(index));
+        let Err(error @ SnapshotError::Damaged { .. }) = self.check(&path) else { return false };
+        let is_set_aside = fs::rename(path, self.folder.join(DAMAGED)).is_ok();
+        tracing::error!(name: "snapshot_damaged", %error, is_set_aside, "replacing a damaged snapshot");
+        true
+    }
+
+    /// Opens the newest snapshot without verifying its contents. Takes a new one if it is missing or unreadable.
+    pub(super) fn current(&self, state: &State) -> Result<Option<(Meta, File)>, SnapshotError> {
+        let index = self.published.borrow().unwrap_or(0);
+        // Taking a snapshot here stops the applying of entries, so a damaged one stands in until its replacement is ready.
+        let opened = [&file_name(index), DAMAGED].into_iter().find_map(|name| {
+            let file = File::open(self.folder.join(name)).ok()?;
+            Some((self.read_meta(&file).filter(|meta| meta.snapshot_id == file_name(index))?, file))
+        });
+        if opened.is_some() || index == 0 { Ok(opened) } else { self.save(state).map(Some) }
+    }
+
+    /// Reads a snapshot's Raft metadata from its end, if it has the header of this cluster.
+    fn read_meta(&self, file: &File) -> Option<Meta> {
+        let mut head = [0; 28];
+        file.read_exact_at(&mut head, 0).ok().filter(|()| head[..] == self.header())?;
+        let end = file.metadata().ok()?.len().checked_sub(32)?;
+        let mut trailer = vec![0; end.min(TRAILER) as usize];
+        file.read_exact_at(&mut trailer, end.saturating_sub(TRAILER)).ok()?;
+        let marker = |at: usize| [END.to_le_bytes(), ((trailer.len() - at) as u32).to_le_bytes()].concat();
+        let start = (8..trailer.len()).rev().find(|&at| trailer[at - 8..at] == marker(at))?;
+        serde_json::from_slice(&trailer[start..]).ok()
+    }
+
+    fn header(&self) -> Vec<u8> {
+        [&MAGIC[..], &VERSION.to_le_bytes(), &self.cluster].concat()
+    }
+
+    fn has_valid_hash(&self, mut file: &File) -> io::Result<bool> {
+        let mut hasher = blake3::Hasher::new();
+        self.copy(file.take(file.metadata()?.len().saturating_sub(32)), |bytes| hasher.write_all(bytes))?;
+        let mut stored = [0; 32];
+        file.read_exact(&mut stored).map(|()| hasher.finalize() == stored)
     }
 
     /// Returns the directory's path.
@@ -168,8 +213,11 @@ impl SnapshotFolder {
 
     /// Writes a consistent snapshot of the state and publishes it in the directory.
     pub fn save(&self, state: &State) -> Result<(Meta, File), SnapshotError> {
+        let _alone = self.building.lock().unwrap_or_else(PoisonError::into_inner);
         let temporary = self.folder.join("building.new");
         let meta = self.write(state, &temporary)?;
+        // The log is purged next, and a database that is behind its start would have to be rebuilt.
+        state.flush();
         let path = self.publish(&temporary, &meta.snapshot_id)?;
         Ok((meta, File::open(path)?))
     }
@@ -178,15 +226,17 @@ impl SnapshotFolder {
     pub fn write(&self, state: &State, path: &Path) -> Result<Meta, SnapshotError> {
         // The log position is known only when the dump ends, so the snapshot's metadata follows the pairs.
         let file = File::create(path)?;
-        let mut out = Hashing { inner: BufWriter::new(file), hasher: blake3::Hasher::new() };
-        out.write_all(MAGIC)?;
-        out.write_all(&VERSION.to_le_bytes())?;
-        out.write_all(&self.cluster)?;
+        let mut out = BufWriter::with_capacity(
+            BUFFER,
+            Hashing { inner: Syncing::new(file), hasher: blake3::Hasher::new() },
+        );
+        out.write_all(&self.header())?;
         let applied = state
             .dump(|key, value| {
                 out.write_all(&(key.len() as u32).to_le_bytes())?;
                 out.write_all(&(value.len() as u32).to_le_bytes())?;
                 out.write_all(key)?;
+                self.count(key.len() + value.len());
                 out.write_all(value)
             })
             .map_err(|e| match e {
@@ -203,9 +253,9 @@ impl SnapshotFolder {
         let head = super::wire::to_json(&meta);
         out.write_all(&(head.len() as u32).to_le_bytes())?;
         out.write_all(&head)?;
-        let Hashing { inner: mut out, hasher } = out;
+        let Hashing { inner: mut out, hasher } = out.into_inner().map_err(io::IntoInnerError::into_error)?;
         out.write_all(hasher.finalize().as_bytes())?;
-        out.into_inner().map_err(io::IntoInnerError::into_error)?.sync_all()?;
+        out.file.sync_all()?;
         Ok(meta)
     }
 
@@ -217,10 +267,12 @@ impl SnapshotFolder {
     /// Copies a received snapshot, verifies it and publishes it in the directory.
     pub fn accept(&self, received: &mut File) -> Result<PathBuf, SnapshotError> {
         let temporary = self.folder.join("accepting.new");
-        let mut copy = File::create(&temporary)?;
+        let mut copy = Syncing::new(File::create(&temporary)?);
         received.seek(io::SeekFrom::Start(0))?;
-        io::copy(received, &mut copy)?;
-        copy.sync_all()?;
+        self.copy(received, |bytes| copy.write_all(bytes))?;
+        copy.file.sync_all()?;
+        // A file that is left is removed at the next start.
+        let _ = fs::remove_file(self.receiving());
         let meta = self.check(&temporary)?;
         Ok(self.publish(&temporary, &meta.snapshot_id)?)
     }
@@ -271,7 +323,7 @@ impl SnapshotFolder {
         let mut reader = BufReader::new(File::open(path)?);
         skip_head(&mut reader)?;
         let pairs = std::iter::from_fn(|| match read_pair(&mut reader) {
-            Ok(pair) => pair.map(Ok),
+            Ok(pair) => pair.inspect(|pair| self.count(wmall_kv::length(pair))).map(Ok),
             Err(error) => Some(Err(StoreError(error.to_string()))),
         });
         state.load(pairs)?;
@@ -280,6 +332,13 @@ impl SnapshotFolder {
 
     /// Reads the whole file, verifies its hash and checks that it belongs to this cluster.
     pub(crate) fn check(&self, path: &Path) -> Result<Meta, SnapshotError> {
+        let file = File::open(path)?;
+        if let Some(meta) = self.read_meta(&file)
+            && self.has_valid_hash(&file).unwrap_or(false)
+        {
+            return Ok(meta);
+        }
+        // Parsing the pairs is slower, but finds the cause.
         let (cluster, meta) = read_through(path, |_, _| Ok(()))?;
         if cluster != self.cluster {
             return Err(SnapshotError::WrongCluster { path: path.display().to_string() });
@@ -372,7 +431,7 @@ fn read_field(reader: &mut impl Read, length: u32) -> io::Result<Vec<u8>> {
     if length > MAX_FIELD {
         return Err(io::ErrorKind::InvalidData.into());
     }
-    let mut bytes = Vec::new();
+    let mut bytes = Vec::with_capacity(BUFFER.min(length as usize));
     reader.take(u64::from(length)).read_to_end(&mut bytes)?;
     if bytes.len() as u32 == length { Ok(bytes) } else { Err(io::ErrorKind::UnexpectedEof.into()) }
 }

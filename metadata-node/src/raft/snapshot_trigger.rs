@@ -1,37 +1,42 @@
-//! Triggers snapshots and log purges by the size of the log in bytes.
-//!
-//! openraft counts only entries, but an entry can be 4 MiB. A log of a few large entries could fill a small
-//! disk and take long to replay at the next start.
-//!
-//! One task checks the log every second and sends the triggers. openraft itself takes the snapshot and purges
-//! the entries it covers.
+//! Tells openraft when to take a snapshot and how far to purge the log, as `size_policy.rs` decides.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use super::log_store::LogStore;
-use super::size_policy::{SNAPSHOT_BYTES, TAIL_BYTES, Wanted};
+use super::size_policy::{Amount, Positions, TAIL, Wanted};
 use super::snapshot::SnapshotFolder;
 use crate::types::Raft;
 
 /// Interval between checks of the log's size.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// A start does not read the newest snapshot. It is verified this much later, and then daily.
+const FIRST_VERIFICATION: Duration = Duration::from_secs(60);
+const DAY: Duration = Duration::from_secs(86_400);
 
-/// Triggers snapshots and purges based on the log's size, until aborted.
-pub(crate) async fn snapshots_by_bytes(raft: Raft, log: LogStore, snapshots: Arc<SnapshotFolder>) {
+/// Runs until aborted. `min_entries` is the least number of entries between two snapshots.
+pub(crate) async fn trigger_snapshots(
+    raft: Raft,
+    log: LogStore,
+    snapshots: Arc<SnapshotFolder>,
+    min_entries: u64,
+) {
+    let mut verify_at = Instant::now() + FIRST_VERIFICATION;
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
-        let (covered, applied) = {
-            let metrics = raft.metrics();
-            let metrics = metrics.borrow();
-            let index = |id: Option<openraft::LogId<u64>>| id.map_or(0, |id| id.index);
-            (index(metrics.snapshot), index(metrics.last_applied))
-        };
-        let Wanted { snapshot, overdue, purge } = log.wanted(covered, applied, (SNAPSHOT_BYTES, TAIL_BYTES));
-        snapshots.set_overdue(overdue);
+        let at = positions(&raft, &snapshots);
+        if Instant::now() >= verify_at {
+            verify_at += DAY;
+            let snapshots = snapshots.clone();
+            tokio::task::spawn_blocking(move || snapshots.discard_if_damaged(at.covered));
+        }
+        let size = snapshots.size(at.covered);
+        let is_lost =
+            size.is_none() && at.covered > 0 || log.purged().is_some_and(|purged| purged.index > at.covered);
+        let Wanted { snapshot, purge } = log.wanted(at, Amount::interval(min_entries, size.unwrap_or(0)));
         // Each trigger is a no-op while the previous one is in progress. An error means that Raft has
         // stopped, which is reported elsewhere.
-        if snapshot && raft.trigger().snapshot().await.is_err() {
+        if (snapshot || is_lost) && raft.trigger().snapshot().await.is_err() {
             return;
         }
         if let Some(purge) = purge
@@ -40,4 +45,14 @@ pub(crate) async fn snapshots_by_bytes(raft: Raft, log: LogStore, snapshots: Arc
             return;
         }
     }
+}
+
+fn positions(raft: &Raft, snapshots: &SnapshotFolder) -> Positions {
+    let metrics = raft.metrics();
+    let metrics = metrics.borrow();
+    let index = |id: Option<openraft::LogId<u64>>| id.map_or(0, |id| id.index);
+    let matched = |member| index(metrics.replication.as_ref().and_then(|all| *all.get(&member)?));
+    let applied = index(metrics.last_applied);
+    let held = snapshots.transfers.held(applied.saturating_sub(TAIL.entries / 10), matched);
+    Positions { covered: index(metrics.snapshot), applied, held }
 }

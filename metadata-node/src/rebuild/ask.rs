@@ -1,16 +1,17 @@
 //! The requests that a rebuild sends to data nodes: for their cluster maps, their piece lists and manifest
 //! blocks.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 
-use wmall_manifest::{Block, Stripe, begins_block};
+use wmall_manifest::{Stripe, begins_block};
 use wmall_proto::feed::PoolChunk;
 use wmall_proto::rpc::{DataRequest, ListRequest, MetadataRequest, PiecePage, ReadRequest, Response};
-use wmall_proto::{Address, ChunkId, DiskId, ErrorCode, NodeName, PoolId, Role, RpcError, Topology};
+use wmall_proto::{Address, ChunkId, DiskId, ErrorCode, NodeName, Role, RpcError, Topology};
 use wmall_transport::progress;
 use wmall_transport::{Endpoint, Target, collect};
 
-use super::found::{Found, RebuildError, TIMEOUT, TRIES};
+use super::found::{RebuildError, TIMEOUT, TRIES};
+use super::inventory::{FoundChunk, Inventory};
 
 pub(super) type Addresses = BTreeMap<NodeName, Address>;
 
@@ -66,13 +67,13 @@ pub(super) async fn list(
     endpoint: &Endpoint,
     map: &Topology,
     target: &Target,
-    found: &mut Found,
+    found: &Inventory,
 ) -> Result<u64, RpcError> {
     let (mut count, mut disk, mut after) = (0, 0, None);
     loop {
         let PiecePage { incarnation, pieces, next, disks } = list_page(endpoint, target, disk, after).await?;
         if let Some(info) = map.disks.values().find(|d| d.incarnation == incarnation) {
-            pieces.iter().for_each(|piece| found.take(map, info.id, piece));
+            found.add(info.id, &pieces).map_err(RpcError::internal)?;
         }
         count += pieces.len() as u64;
         after = next;
@@ -103,42 +104,32 @@ async fn list_page(
     Err(last)
 }
 
-/// Reads the manifest blocks and verifies each against its chunk id. Candidates that turn out not to be
-/// blocks are removed from `found.blocks`.
+/// Reads the manifest blocks into the inventory, and verifies each against its chunk id.
 pub(super) async fn read_blocks(
     endpoint: &Endpoint,
     map: &Topology,
     seeds: &Addresses,
-    found: &mut Found,
-) -> HashMap<(PoolId, ChunkId), Block> {
-    let mut blocks = HashMap::new();
-    for (pool, chunk) in found.blocks.clone() {
-        let striped = map.pools.get(&pool).is_some_and(|t| t.pool.scheme.is_striped());
-        let read = if striped {
-            gather(endpoint, map, seeds, found, (pool, chunk)).await
+    inventory: &Inventory,
+) -> Result<(), RebuildError> {
+    for found in inventory.chunks()? {
+        let found = found?;
+        let Some(table) = map.pools.get(&found.key.pool).filter(|_| found.may_be_block()) else { continue };
+        let read = if table.pool.scheme.is_striped() {
+            gather(endpoint, map, seeds, &found).await
         } else {
-            copy(endpoint, map, seeds, found, (pool, chunk)).await
+            copy(endpoint, map, seeds, &found).await
         };
-        match read {
-            Some(bytes) if begins_block(&bytes) => {
-                blocks.extend(Block::decode(&bytes).map(|block| ((pool, chunk), block)));
-            }
-            Some(_) => drop(found.blocks.remove(&(pool, chunk))),
-            None => {}
+        if read.as_deref().is_none_or(begins_block) {
+            inventory.add_block(found.key, read.unwrap_or_default())?;
         }
     }
-    blocks
+    Ok(())
 }
 
 /// Reads a replicated chunk from the first node that has an intact copy.
-async fn copy(
-    endpoint: &Endpoint,
-    map: &Topology,
-    seeds: &Addresses,
-    found: &Found,
-    (pool, chunk): (PoolId, ChunkId),
-) -> Option<Vec<u8>> {
-    for &disk in found.holders.get(&(pool, chunk)).into_iter().flatten() {
+async fn copy(endpoint: &Endpoint, map: &Topology, seeds: &Addresses, found: &FoundChunk) -> Option<Vec<u8>> {
+    let PoolChunk { pool, chunk } = found.key;
+    for &(disk, _) in &found.pieces {
         let Some(node) = map.node_of(disk) else { continue };
         let target = target_of(map, &node.name, seeds);
         match read_piece(endpoint, &target, PoolChunk { pool, chunk }, disk, None).await {
@@ -163,13 +154,14 @@ async fn gather(
     endpoint: &Endpoint,
     map: &Topology,
     seeds: &Addresses,
-    found: &Found,
-    (pool, chunk): (PoolId, ChunkId),
+    found: &FoundChunk,
 ) -> Option<Vec<u8>> {
+    let PoolChunk { pool, chunk } = found.key;
     let scheme = map.pools.get(&pool)?.pool.scheme;
-    let (length, digests) = (*found.lengths.get(&(pool, chunk))?, found.shards.get(&(pool, chunk))?);
+    let length = found.length()?;
+    let digests = found.digests();
     let mut shards: Vec<Option<Vec<u8>>> = vec![None; scheme.width()];
-    for &(slot, disk) in found.shard_holders.get(&(pool, chunk))? {
+    for (slot, disk) in found.pieces.iter().map(|(disk, piece)| (piece.slot, *disk)) {
         let there = shards.get(usize::from(slot)).is_none_or(Option::is_some);
         let Some(node) = map.node_of(disk).filter(|_| !there) else { continue };
         let target = target_of(map, &node.name, seeds);

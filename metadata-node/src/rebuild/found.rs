@@ -1,15 +1,11 @@
-//! The inventory that a rebuild collects from the data nodes, and the rebuild's report and errors.
+//! The limits, the report and the errors of a rebuild.
 
-use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::Serialize;
 use wmall_kv::StoreError;
-use wmall_manifest::may_be_block;
-use wmall_proto::rpc::HeldPiece;
-use wmall_proto::{ChunkId, DiskId, NodeName, PoolId, RpcError, Topology};
-use wmall_state::{Holders, Shards};
+use wmall_proto::{ChunkId, NodeName, RpcError};
 use wmall_transport::{BindError, IdentityError};
 
 use super::agree::OtherMap;
@@ -95,50 +91,4 @@ pub struct Rebuilt {
     /// Manifest blocks from which no file could be recovered, because they were unreadable, other blocks are
     /// missing, or chunks are missing and the file is not known to be committed. At most 100 are listed.
     pub incomplete: Vec<ChunkId>,
-}
-
-/// The inventory of all pieces found on the data nodes.
-#[derive(Default)]
-pub(super) struct Found {
-    pub(super) holders: Holders,
-    pub(super) lengths: HashMap<(PoolId, ChunkId), u32>,
-    pub(super) committed: BTreeSet<(PoolId, ChunkId)>,
-    pub(super) blocks: BTreeSet<(PoolId, ChunkId)>,
-    /// The digest of each shard, by chunk. `shard_holders` records the disks that store them.
-    pub(super) shards: Shards,
-    pub(super) shard_holders: HashMap<(PoolId, ChunkId), Vec<(u8, DiskId)>>,
-    /// Chunks that may be manifest blocks, but whose first shard, which would show that, has not been found.
-    pub(super) unreported: BTreeSet<(PoolId, ChunkId)>,
-}
-
-impl Found {
-    pub(super) fn take(&mut self, map: &Topology, disk: DiskId, piece: &HeldPiece) {
-        let key = (piece.key.pool, piece.key.chunk);
-        match piece.shard {
-            None => self.holders.entry(key).or_default().push(disk),
-            Some(shard) => {
-                // A shard that does not match its disk's current slot can be read, but does not count as in
-                // place.
-                let row = map.row_of(key.0, &key.1).map(|(_, row)| row);
-                if row.and_then(|row| row.slot_of(disk)) == Some(piece.slot) {
-                    self.holders.entry(key).or_default().push(disk);
-                }
-                self.shards.entry(key).or_default().push((piece.slot, shard.digest));
-                let holders = self.shard_holders.entry(key).or_default();
-                if piece.slot == 0 {
-                    self.unreported.remove(&key);
-                } else if may_be_block(shard.chunk_length) && holders.iter().all(|(slot, _)| *slot != 0) {
-                    self.unreported.insert(key);
-                }
-                holders.push((piece.slot, disk));
-            }
-        }
-        self.lengths.insert(key, piece.shard.map_or(piece.length, |s| s.chunk_length));
-        if piece.committed {
-            self.committed.insert(key);
-        }
-        if piece.block {
-            self.blocks.insert(key);
-        }
-    }
 }

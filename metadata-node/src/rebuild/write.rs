@@ -1,7 +1,7 @@
 //! Writes the files that a rebuild recovers into a state, in batches, and adds a line for each to the file
 //! list.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::path::Path;
@@ -9,10 +9,12 @@ use std::path::Path;
 use wmall_kv::StoreError;
 use wmall_manifest::{Block, Manifest};
 use wmall_proto::chunk::{DEFAULT_CHUNK_SIZE, MAX_CHUNK_SIZE};
-use wmall_proto::{ChunkId, PoolId, Topology};
-use wmall_state::{FoundFile, State};
+use wmall_proto::feed::PoolChunk;
+use wmall_proto::{ChunkId, FileId, PoolId, Topology};
+use wmall_state::{FoundFile, Holders, Shards, State};
 
-use super::found::{BATCH, Found, MAX_INCOMPLETE_LISTED, RebuildError, Rebuilt};
+use super::found::{BATCH, MAX_INCOMPLETE_LISTED, RebuildError, Rebuilt};
+use super::inventory::{FoundChunk, Inventory};
 
 /// A write error, before the output path is attached.
 pub(super) enum WriteError {
@@ -44,119 +46,170 @@ impl From<std::io::Error> for WriteError {
 /// Writes recovered files to the state in batches, and one line per file to the file list.
 pub(super) struct Writer<'a> {
     pub(super) state: &'a State,
-    pub(super) found: &'a Found,
+    pub(super) found: &'a Inventory,
     pub(super) map: &'a Topology,
     pub(super) files: Vec<FoundFile>,
-    pub(super) chunks: usize,
+    /// The pieces of the chunks of `files`.
+    pub(super) holders: Holders,
+    pub(super) shards: Shards,
     /// Files that the backup has only as removed ones. They may have been restored since.
-    pub(super) expiring: BTreeSet<wmall_proto::FileId>,
+    pub(super) expiring: BTreeSet<FileId>,
     pub(super) list: BufWriter<File>,
 }
 
 impl Writer<'_> {
-    fn add(&mut self, pool: PoolId, manifest: Manifest, how: &str) -> Result<(), WriteError> {
-        let name = self.map.pools.get(&pool).map_or("-", |t| t.pool.name.as_str());
-        writeln!(self.list, "{} {name} {} {how}", manifest.id(), manifest.size())?;
-        self.chunks += manifest.chunks().len();
-        self.files.push(FoundFile { pool, manifest });
-        if self.chunks >= BATCH { self.flush() } else { Ok(()) }
+    fn add(
+        &mut self,
+        pool: PoolId,
+        manifest: Manifest,
+        chunks: &[FoundChunk],
+        how: &str,
+    ) -> Result<(), WriteError> {
+        let id = manifest.id();
+        let has_moved = self.is_known_elsewhere(pool, &id)?;
+        if has_moved && !chunks.iter().all(|found| found.is_readable(self.map)) {
+            return Ok(());
+        }
+        for found in chunks {
+            self.holders.insert((pool, found.key.chunk), found.holders(self.map));
+            self.shards.insert((pool, found.key.chunk), found.digests());
+        }
+        let pins = !has_moved || self.expiring.contains(&id);
+        if pins {
+            let name = self.map.pools.get(&pool).map_or("-", |t| t.pool.name.as_str());
+            writeln!(self.list, "{id} {name} {} {how}", manifest.size())?;
+        }
+        let file = FoundFile { pool, manifest };
+        if has_moved {
+            self.state.adopt_moved(
+                file,
+                &self.pools_left(&id, chunks)?,
+                pins,
+                self.map,
+                &self.holders,
+                &self.shards,
+            )?;
+        } else {
+            self.files.push(file);
+        }
+        if self.holders.len() >= BATCH { self.flush() } else { Ok(()) }
+    }
+
+    /// Returns those of a file's pools that no longer have all of its chunks.
+    fn pools_left(&self, file: &FileId, chunks: &[FoundChunk]) -> Result<Vec<PoolId>, StoreError> {
+        let mut left = Vec::new();
+        for pool in self.state.pools_of(file)? {
+            for found in chunks {
+                if !self.found.chunk(PoolChunk { pool, ..found.key })?.is_readable(self.map) {
+                    left.push(pool);
+                    break;
+                }
+            }
+        }
+        Ok(left)
+    }
+
+    fn is_known_elsewhere(&self, pool: PoolId, file: &FileId) -> Result<bool, StoreError> {
+        self.state.pools_of(file).map(|pools| !pools.is_empty() && !pools.contains(&pool))
     }
 
     pub(super) fn flush(&mut self) -> Result<(), WriteError> {
-        self.chunks = 0;
-        let files = std::mem::take(&mut self.files);
-        Ok(self.state.adopt_files(&files, self.map, &self.found.holders, &self.found.shards)?)
+        self.state.adopt_files(&std::mem::take(&mut self.files), self.map, &self.holders, &self.shards)?;
+        self.holders.clear();
+        self.shards.clear();
+        Ok(())
     }
 
-    /// Recovers files from their manifests' root blocks. Returns the chunks that belong to those files,
-    /// including the manifest blocks.
-    pub(super) fn add_manifests(
-        &mut self,
-        blocks: &HashMap<(PoolId, ChunkId), Block>,
-        report: &mut Rebuilt,
-    ) -> Result<BTreeSet<(PoolId, ChunkId)>, WriteError> {
-        let mut named = BTreeSet::new();
-        let mut roots: BTreeSet<&(PoolId, ChunkId)> = self.found.blocks.iter().collect();
-        roots.retain(|key| !matches!(blocks.get(*key), Some(Block::Part(_))));
-        for &&(pool, root) in &roots {
-            if !self.map.pools.contains_key(&pool) {
-                continue;
-            }
-            let made = blocks
-                .get(&(pool, root))
-                .map(|block| Manifest::from_root(block, |id| blocks.get(&(pool, *id)).cloned()));
-            let manifest = match made {
-                // User data that only looks like a root block.
-                Some(Err(_)) => continue,
-                Some(Ok(Some(manifest))) if manifest.block_ids().last() == Some(&root) => manifest,
-                Some(Ok(_)) | None => {
-                    report.incomplete.push(root);
-                    continue;
-                }
-            };
-            if self.state.has_file(pool, &manifest.id())? && !self.expiring.contains(&manifest.id()) {
-                continue;
-            }
-            let needed = self.map.pools.get(&pool).map_or(1, |t| t.pool.scheme.needed());
-            let length = |i: usize, chunk: &ChunkId| {
-                let key = (pool, *chunk);
-                let slots: Option<BTreeSet<u8>> =
-                    self.found.shards.get(&key).map(|s| s.iter().map(|(slot, _)| *slot).collect());
-                let there = self.found.lengths.get(&key).filter(|_| slots.is_none_or(|s| s.len() >= needed));
-                (there.copied(), manifest.chunk_length(i))
-            };
-            let lengths = manifest.chunks().iter().enumerate().map(|(i, chunk)| length(i, chunk));
-            // Also user data: a real manifest never disagrees with the lengths of its chunks.
-            if lengths.clone().any(|(there, said)| there.is_some_and(|there| there != said)) {
-                continue;
-            }
-            let missing = lengths.filter(|(there, _)| there.is_none()).count() as u64;
-            if missing > 0 && !self.found.committed.contains(&(pool, root)) {
-                report.incomplete.push(root);
-                continue;
-            }
-            report.chunks_without_piece += missing;
-            named.extend(manifest.chunks().iter().chain(&manifest.block_ids()).map(|id| (pool, *id)));
-            report.files_by_manifest += 1;
-            self.add(pool, manifest, "manifest")?;
+    /// Recovers files from their manifests' root blocks.
+    pub(super) fn add_manifests(&mut self, report: &mut Rebuilt) -> Result<(), WriteError> {
+        for root in self.found.blocks()? {
+            self.add_manifest(root?, report)?;
+            report.incomplete.truncate(MAX_INCOMPLETE_LISTED);
         }
-        report.incomplete.truncate(MAX_INCOMPLETE_LISTED);
-        Ok(named)
+        Ok(())
     }
 
-    /// Recovers every chunk not in `named` as a single-chunk file. The file gets the default chunk size, or
+    fn add_manifest(&mut self, root: PoolChunk, report: &mut Rebuilt) -> Result<(), WriteError> {
+        let pool = root.pool;
+        let key = |chunk: &ChunkId| PoolChunk { pool, chunk: *chunk };
+        let made = match self.found.block(root)? {
+            Some(Block::Part(_)) => return Ok(()),
+            block => block.map(|block| Manifest::from_root(&block, |id| self.found.block(key(id)).ok()?)),
+        };
+        let manifest = match made {
+            // User data that only looks like a root block.
+            Some(Err(_)) => return Ok(()),
+            Some(Ok(Some(manifest))) if manifest.block_ids().last() == Some(&root.chunk) => manifest,
+            Some(Ok(_)) | None => {
+                report.incomplete.push(root.chunk);
+                return Ok(());
+            }
+        };
+        if self.state.has_file(pool, &manifest.id())? && !self.expiring.contains(&manifest.id()) {
+            return Ok(());
+        }
+        let chunks = manifest
+            .chunks()
+            .iter()
+            .chain(&manifest.block_ids())
+            .map(|id| self.found.chunk(key(id)))
+            .collect::<Result<Vec<_>, _>>()?;
+        let mut readable = chunks
+            .iter()
+            .take(manifest.chunks().len())
+            .enumerate()
+            .filter(|(_, found)| found.is_readable(self.map));
+        let missing = (manifest.chunks().len() - readable.clone().count()) as u64;
+        // Also user data: a real manifest never disagrees with the lengths of its chunks.
+        if readable.any(|(number, found)| found.length() != Some(manifest.chunk_length(number))) {
+            return Ok(());
+        }
+        if missing > 0 && !chunks.last().is_some_and(FoundChunk::is_committed) {
+            report.incomplete.push(root.chunk);
+            return Ok(());
+        }
+        report.chunks_without_piece += missing;
+        report.files_by_manifest += 1;
+        chunks.iter().try_for_each(|found| self.found.mark_named(found.key))?;
+        self.add(pool, manifest, &chunks, "manifest")
+    }
+
+    /// Recovers every other chunk as a single-chunk file. The file gets the default chunk size, or
     /// the maximum if the chunk is larger than the default.
-    pub(super) fn add_chunks(
-        &mut self,
-        named: &BTreeSet<(PoolId, ChunkId)>,
-        report: &mut Rebuilt,
-    ) -> Result<(), WriteError> {
+    pub(super) fn add_chunks(&mut self, report: &mut Rebuilt) -> Result<(), WriteError> {
         let mut derived = Vec::new();
-        for (&(pool, chunk), &length) in &self.found.lengths {
+        for found in self.found.chunks()? {
+            let found = found?;
+            let PoolChunk { pool, chunk } = found.key;
+            let length = found.length().unwrap_or(0);
             if !self.map.pools.contains_key(&pool) {
                 report.unknown_pool += 1;
                 continue;
             }
-            if named.contains(&(pool, chunk)) {
+            let size = if length <= DEFAULT_CHUNK_SIZE { DEFAULT_CHUNK_SIZE } else { MAX_CHUNK_SIZE };
+            let Ok(manifest) = Manifest::new(u64::from(length), size, vec![chunk]) else { continue };
+            if self.is_known_elsewhere(pool, &manifest.id())? {
+                self.add(pool, manifest, &[found], "chunk")?;
+                continue;
+            }
+            if self.found.is_named(found.key)? {
                 if (1..=DEFAULT_CHUNK_SIZE).contains(&length) {
                     derived.push((pool, chunk, length));
+                    report.derived += 1;
+                }
+                if derived.len() >= BATCH {
+                    self.state.adopt_derived(&std::mem::take(&mut derived))?;
                 }
                 continue;
             }
-            let size = if length <= DEFAULT_CHUNK_SIZE { DEFAULT_CHUNK_SIZE } else { MAX_CHUNK_SIZE };
-            let Ok(manifest) = Manifest::new(u64::from(length), size, vec![chunk]) else { continue };
             if self.state.is_referenced(pool, &chunk)? && !self.expiring.contains(&manifest.id()) {
                 continue;
             }
             report.files_by_chunk += 1;
-            let certain = self.found.committed.contains(&(pool, chunk));
+            let certain = found.is_committed();
             report.uncertain += u64::from(!certain);
-            self.add(pool, manifest, if certain { "chunk" } else { "uncertain" })?;
+            self.add(pool, manifest, &[found], if certain { "chunk" } else { "uncertain" })?;
         }
-        report.derived = derived.len() as u64;
-        for batch in derived.chunks(BATCH) {
-            self.state.adopt_derived(batch)?;
-        }
-        Ok(())
+        Ok(self.state.adopt_derived(&derived)?)
     }
 }

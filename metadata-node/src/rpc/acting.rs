@@ -68,7 +68,11 @@ impl Service {
 
     pub(super) async fn look_up_key(&self, id: &KeyId) -> Result<Response, RpcError> {
         self.reads.wait().await?;
-        self.key_grant(id, ErrorCode::NotFound).map(Response::Key)
+        let grant = self.key_grant(id, ErrorCode::NotFound)?;
+        Ok(match self.state.imported_key(id).map_err(|e| store_failed(&e))? {
+            Some(imported) => Response::ImportedKey(grant, imported),
+            None => Response::Key(grant),
+        })
     }
 
     fn key_grant(&self, id: &KeyId, code: ErrorCode) -> Result<KeyGrant, RpcError> {

@@ -1,8 +1,9 @@
 //! Handlers for administrative requests: members, tokens, users and buckets.
 
-use wmall_proto::access_key::AccessKey;
+use wmall_proto::access_key::{AccessKey, KeyId, Secret};
 use wmall_proto::identity::{Actor, MAX_SCOPES, TokenRecord};
-use wmall_proto::rpc::{MemberCommand, Response, UserCommand};
+use wmall_proto::rpc::batch::check_limit;
+use wmall_proto::rpc::{MemberCommand, Response, UpkeepCommand, UserCommand};
 use wmall_proto::{ErrorCode, RequestId, Role, RpcError};
 use wmall_state::command::Command;
 
@@ -59,6 +60,16 @@ impl Service {
         ) {
             self.state.check_gateways()?;
         }
+        let new_key = |id, user, scopes, ttl_ms: Option<u64>| {
+            let created_ms = self.clock.now_ms();
+            AccessKey {
+                id,
+                user,
+                scopes,
+                created_ms,
+                expires_ms: ttl_ms.map(|ttl_ms| created_ms.saturating_add(ttl_ms)),
+            }
+        };
         let command = match command {
             UserCommand::CreatePool { name, scheme, pg_bits } => {
                 return self.create_pool(request, by, name, scheme, pg_bits).await;
@@ -73,9 +84,24 @@ impl Service {
                 Command::CreateToken(token)
             }
             UserCommand::CreateKey { id, secret, user, scopes, ttl_ms } => {
-                let created_ms = self.clock.now_ms();
-                let expires_ms = ttl_ms.map(|ttl_ms| created_ms.saturating_add(ttl_ms));
-                Command::CreateKey(AccessKey { id, user, scopes, created_ms, expires_ms }, secret)
+                Command::CreateKey(new_key(id, user, scopes, ttl_ms), secret)
+            }
+            UserCommand::ImportKey { key, user, scopes, ttl_ms } => {
+                self.state.check_lifecycle().and_then(|()| key.check())?;
+                let unused = Secret(wmall_runtime::random::bytes());
+                Command::ImportKey(new_key(KeyId::of_name(&key.name), user, scopes, ttl_ms), unused, key)
+            }
+            UserCommand::Upkeep(mut command) => {
+                // No other reader of the bucket can report for this mirror.
+                if let UpkeepCommand::ReportMirror(_, name, Some(_)) = &mut command {
+                    *name = format!("of {} {name}", by.name);
+                }
+                check_limit(
+                    "bytes per command",
+                    wmall_proto::codec::encode(&command).len(),
+                    MAX_UPKEEP_BYTES,
+                )?;
+                self.state.check_lifecycle().map(|()| Command::Upkeep(command))?
             }
             UserCommand::SetGrants(is_enforced) => {
                 self.state.check_grants().map(|()| Command::SetGrants(is_enforced))?
@@ -100,6 +126,8 @@ impl Service {
     }
 }
 
+/// Bounds what a rejected command adds to the audit log.
+const MAX_UPKEEP_BYTES: usize = 2048;
 /// Bounds on a join token's validity period, in milliseconds.
 const MIN_TTL_MS: u64 = 1_000;
 

@@ -6,7 +6,7 @@
 
 use wmall_proto::grade::GradesOf;
 use wmall_proto::identity::{Access, Scope};
-use wmall_proto::rpc::{CommitRequest, MetadataRequest, NameCommand, Query, UserCommand};
+use wmall_proto::rpc::{CommitRequest, MetadataRequest, NameCommand, Query, UpkeepCommand, UserCommand};
 use wmall_proto::{BucketName, ErrorCode, Role, RpcError};
 
 /// The permission that a request requires.
@@ -134,8 +134,8 @@ fn of_query(query: &Query) -> Need<'_> {
         | Query::Stop(_)
         | Query::CapacityPlan(_)
         | Query::Events { .. } => Need::Viewer,
-        Query::AccessHeld => Need::Role,
-        Query::DryRun(_) => Need::Operator,
+        Query::AccessHeld | Query::Upkeep => Need::Role,
+        Query::DryRun(_) | Query::MovePlan(..) | Query::ImportedKeys(_) => Need::Operator,
         Query::Object { bucket, .. }
         | Query::Objects { bucket, .. }
         | Query::Delimited { bucket, .. }
@@ -145,6 +145,7 @@ fn of_query(query: &Query) -> Need<'_> {
         | Query::Multiparts { bucket, .. }
         | Query::Parts { bucket, .. }
         | Query::Trash { bucket, .. }
+        | Query::Lifecycle(bucket)
         | Query::Keyring(bucket)
         | Query::Bucket(bucket) => Need::Bucket(Some(bucket), Access::Read),
         Query::Buckets { .. } => Need::Bucket(None, Access::Read),
@@ -173,6 +174,12 @@ fn of_command(command: &UserCommand) -> Need<'_> {
         | UserCommand::RemoveBucket { name, .. }
         | UserCommand::SetKeyring { bucket: name, .. }
         | UserCommand::SetPublic(name, _) => Need::Bucket(Some(name), Access::Admin),
+        UserCommand::Upkeep(
+            UpkeepCommand::SetRule(name, _)
+            | UpkeepCommand::RemoveRule(name, _)
+            | UpkeepCommand::ReportMirror(name, _, None),
+        ) => Need::Bucket(Some(name), Access::Admin),
+        UserCommand::Upkeep(UpkeepCommand::ReportMirror(name, ..)) => Need::Bucket(Some(name), Access::Read),
         UserCommand::CreateBucket { .. } => Need::Bucket(None, Access::Admin),
         UserCommand::CreatePool { .. }
         | UserCommand::AllowDeletion { .. }
@@ -183,6 +190,8 @@ fn of_command(command: &UserCommand) -> Need<'_> {
         | UserCommand::RemoveKey(_)
         | UserCommand::SetScopes(_)
         | UserCommand::AllowAccess
+        | UserCommand::ImportKey { .. }
+        | UserCommand::Upkeep(UpkeepCommand::StartMove(..) | UpkeepCommand::RemovePool(_))
         | UserCommand::SetGrants(_)
         | UserCommand::Operate(_) => Need::Operator,
     }

@@ -2,6 +2,7 @@
 //! anything reaches the Raft log, and are never checked again.
 
 use wmall_manifest::check_chunk_size;
+use wmall_proto::Role;
 use wmall_proto::attributes::{Attributes, Purpose};
 use wmall_proto::chunk::{ChunkCommit, MAX_PIECES_PER_COMMIT};
 use wmall_proto::clock::UPLOAD_SKEW_MS;
@@ -28,6 +29,10 @@ impl Service {
         annotation: Option<(Purpose, Attributes)>,
     ) -> Result<Response, RpcError> {
         self.must_lead()?;
+        let is_move = matches!(annotation, Some((Purpose::Move { .. }, _)));
+        if is_move != (caller.peer.role == Role::Metadata) && matches!(commit, CommitRequest::File { .. }) {
+            return Err(RpcError::new(ErrorCode::Denied, "metadata nodes, and only they, commit moves"));
+        }
         if let Some((_, attributes)) = &annotation {
             self.state.check_gateways()?;
             attributes.check()?;
@@ -45,7 +50,7 @@ impl Service {
         let by = caller.actor();
         let command = match (Command::from_commit(by.clone(), commit), annotation) {
             (command, None) => command,
-            (Command::CommitFile { file, chunks }, Some(annotation)) if file.object.is_some() => {
+            (Command::CommitFile { file, chunks }, Some(annotation)) if file.object.is_some() != is_move => {
                 Command::Store { file, chunks, annotation }
             }
             _ => return Err(RpcError::new(ErrorCode::BadRequest, "only an object can have attributes")),

@@ -103,6 +103,7 @@ impl Service {
             self.reads.wait().await?;
         }
         let grant = match (query, issue) {
+            (Query::Upkeep, _) => return self.upkeep(caller).await,
             (Query::Known { .. }, _) if !self.may_reuse_chunks(caller)? => {
                 return Ok(Response::Read(QueryReply::Known(false)));
             }

@@ -169,7 +169,7 @@ impl Service {
         self.authorize(caller, &request)?;
         let peer = &caller.peer;
         match request {
-            MetadataRequest::Raft(call) => raft::answer(&self.raft, &self.peers, call).await,
+            MetadataRequest::Raft(call) => self.answer_member(call).await,
             MetadataRequest::GetTopology { known } => Ok(Response::Topology(self.topology(known))),
             MetadataRequest::Read { linearizable, query } => {
                 self.read_as((caller, issue), linearizable, &query).await
@@ -262,6 +262,16 @@ impl Service {
                 self.must_lead()?;
                 self.proposer.propose_for(None, peer.actor(), Command::MarkDirty(disk)).await
             }
+        }
+    }
+
+    async fn answer_member(&self, call: RaftCall) -> Result<Response, RpcError> {
+        let is_snapshot = matches!(call.message, RaftRequest::Snapshot(_));
+        let answering = raft::answer(&self.raft, &self.peers, call);
+        if is_snapshot {
+            self.backups.snapshots.reporting(Box::pin(answering)).await
+        } else {
+            answering.await
         }
     }
 

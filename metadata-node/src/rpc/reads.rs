@@ -3,14 +3,17 @@
 use std::time::Instant;
 
 use wmall_proto::holdings::{DiskHolding, Holdings};
+use wmall_proto::identity::Access;
 use wmall_proto::identity::Actor;
 use wmall_proto::rpc::{Query, QueryReply, Response, TopologyReply};
 use wmall_proto::status::StopView;
+use wmall_proto::{BucketName, Role};
 use wmall_proto::{ErrorCode, NodeName, RpcError};
 use wmall_state::UnavailableDisks;
 use wmall_state::command::Command;
 use wmall_transport::Replier;
 
+use super::caller::Caller;
 use super::{Service, query_failed, store_failed};
 
 impl Service {
@@ -73,6 +76,10 @@ impl Service {
         if let Some(reply) = planned {
             return Ok(Response::Read(reply));
         }
+        if matches!(query, Query::MovePlan(_, cursor) if cursor.0.is_empty()) {
+            // The ages are measured by the state's clock, which is up to a minute behind in an idle cluster.
+            self.proposer.propose(None, Command::Tick).await?;
+        }
         if linearizable {
             self.reads.wait().await?;
         }
@@ -81,9 +88,9 @@ impl Service {
             Query::Chunk(_) | Query::Grades(_) | Query::Groups { .. } => self.silent(&self.state.topology()),
             _ => UnavailableDisks::new(),
         };
-        // These queries scan placement groups, so keep them off the async worker threads.
+        // These queries scan placement groups or objects, so keep them off the async worker threads.
         let answered = match query {
-            Query::Grades(_) | Query::Groups { .. } => {
+            Query::Grades(_) | Query::Groups { .. } | Query::MovePlan(..) => {
                 let (state, query) = (self.state.clone(), query.clone());
                 let walking = move || state.query(&query, &silent);
                 tokio::task::spawn_blocking(walking).await.map_err(RpcError::internal)?
@@ -91,6 +98,25 @@ impl Service {
             query => self.state.query(query, &silent),
         };
         answered.map(Response::Read).map_err(query_failed)
+    }
+
+    /// Returns the moves and the mirrors of the buckets that the caller may see.
+    pub(super) async fn upkeep(&self, caller: &Caller) -> Result<Response, RpcError> {
+        self.must_lead()?;
+        self.reads.wait().await?;
+        let mut upkeep = self.status.upkeep().map_err(|e| store_failed(&e))?;
+        let role = caller.peer.role;
+        if role == Role::Viewer {
+            upkeep = upkeep.for_viewers();
+        } else if !role.is_privileged() {
+            let scopes = self.scopes(caller)?;
+            let may_see =
+                |bucket: &BucketName| scopes.iter().any(|scope| scope.allows(Some(bucket), Access::Read));
+            upkeep.moves.retain(|job| may_see(&job.request.bucket));
+            upkeep.stalled.retain(|(bucket, _)| may_see(bucket));
+            upkeep.mirrors.retain(|mirror| may_see(&mirror.bucket));
+        }
+        Ok(Response::Read(QueryReply::Upkeep(upkeep)))
     }
 
     async fn stop_view(&self, nodes: Vec<NodeName>) -> Result<StopView, RpcError> {
@@ -116,7 +142,11 @@ impl Service {
     /// all of it was sent.
     pub(super) async fn send_snapshot(&self, by: Actor, local: bool, mut replier: Replier) -> bool {
         let file = match self.record_snapshot(by, local).await {
-            Ok(()) => self.backups.export(self.state.clone()).await,
+            Ok(()) => {
+                replier
+                    .reporting(self.backups.snapshots.reporting(self.backups.export(self.state.clone())))
+                    .await
+            }
             Err(error) => Err(error),
         };
         let sent = match file {

@@ -34,7 +34,7 @@ impl State {
         // The in-memory state is modified in place. A database error ends the process, so no rollback is
         // needed.
         let _still = self.changing();
-        self.walks.wait_for_room();
+
         let mut derived = self.write();
         let mut context = Context::new(&*self.store, &mut derived, 0);
         let mut outputs = Vec::with_capacity(entries.len());
@@ -44,7 +44,7 @@ impl State {
         }
         let clock = context.derived.counters.clock;
         let changes = context.finish();
-        self.walks.change(&*self.store, changes)?;
+        self.store.apply_owned(changes)?;
         self.publish_clock(clock);
         Ok(outputs)
     }
@@ -170,6 +170,13 @@ impl<'a> Context<'a> {
         }
         match command {
             Command::SetGrants(is_enforced) => self.set_grants(is_enforced),
+            Command::Upkeep(command) => self.upkeep(command),
+            Command::AdvanceMove(number, cursor) => self.advance_move(number, cursor),
+            Command::ExpireObjects(bucket, names) => self.expire_objects(&bucket, &names),
+            Command::ImportKey(key, unused, imported) => {
+                self.txn.put(keys::imported_key(&key.id), &imported);
+                self.create_key(key, unused)
+            }
             Command::AllowAccess => self.allow_access(),
             Command::MergeRevocations(node, revoked) => self.merge_revocations(&node, &revoked),
             Command::PrepareGrants(secret) => self.prepare_grants(&secret),

@@ -6,7 +6,9 @@
 use wmall_proto::ErrorCode;
 use wmall_proto::identity::{Actor, AuditRecord};
 use wmall_proto::job::JobKind;
+use wmall_proto::lifecycle::Selection;
 use wmall_proto::rpc::NameCommand;
+use wmall_proto::rpc::UpkeepCommand;
 
 use crate::command::{Command, Operate};
 use crate::context::Context;
@@ -51,8 +53,8 @@ fn format_bucket_rules(
 
 fn operation(operate: &Operate) -> Option<String> {
     Some(match operate {
-        Operate::StartJob { kind: JobKind::Drain, what, .. } => format!("drain {what}"),
         Operate::StartJob { kind: JobKind::Replace, what, .. } => format!("disk replace {what}"),
+        Operate::StartJob { kind, what, .. } => format!("{} {what}", kind.as_str()),
         Operate::Undrain { what, .. } => format!("undrain {what}"),
         Operate::ChangeJob { number, change } => format!("job {} {number}", change.as_str()),
         Operate::SetMaintenance { node, until_ms: Some(until) } => {
@@ -69,6 +71,28 @@ fn operation(operate: &Operate) -> Option<String> {
         Operate::Release { what, .. } => format!("disk release {what}"),
         Operate::RaiseFeatureLevel(level) => format!("upgrade finalize {level}"),
         Operate::EndJobs(_) => return None,
+    })
+}
+
+fn upkeep(command: &UpkeepCommand) -> Option<String> {
+    let selection = |objects: &Selection| {
+        format!("--prefix {:?} --older-than {}ms", objects.prefix, objects.older_than_ms)
+    };
+    Some(match command {
+        UpkeepCommand::StartMove(request, _) => format!(
+            "bucket move {} --pool {} {}",
+            request.bucket,
+            request.to.pool,
+            selection(&request.objects)
+        ),
+        UpkeepCommand::SetRule(bucket, rule) => {
+            let action = rule.destination().map_or("--expire".into(), |to| format!("--pool {}", to.pool));
+            format!("bucket lifecycle set {bucket} {:?} {action} {}", rule.id, selection(&rule.objects))
+        }
+        UpkeepCommand::RemoveRule(bucket, id) => format!("bucket lifecycle rm {bucket} {id:?}"),
+        UpkeepCommand::RemovePool(name) => format!("pool rm {name}"),
+        UpkeepCommand::ReportMirror(_, name, None) => format!("mirror --forget {name:?}"),
+        UpkeepCommand::ReportMirror(..) => return None,
     })
 }
 
@@ -99,6 +123,11 @@ pub(crate) fn audit_text(command: &Command) -> Option<String> {
         }
         Command::RemoveBucket { name, purge: false } => format!("bucket rm {name}"),
         Command::RemoveBucket { name, purge: true } => format!("bucket rm {name} --purge"),
+        Command::Upkeep(command) => return upkeep(command),
+        Command::ImportKey(key, _, imported) => {
+            let scopes: Vec<String> = key.scopes.iter().map(ToString::to_string).collect();
+            format!("key import {} --user {} [{}]", imported.name, key.user, scopes.join(" "))
+        }
         Command::AllowAccess => "meta allow-access".into(),
         Command::AllowDeletion { .. } => "meta allow-deletion".into(),
         Command::CreateToken(token) => {

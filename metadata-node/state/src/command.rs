@@ -3,14 +3,17 @@
 
 use bincode::{Decode, Encode};
 use wmall_placement::{PlannedMove, Reason};
+use wmall_proto::access_key::ImportedKey;
 use wmall_proto::access_key::{AccessKey, KeyId, Secret};
 use wmall_proto::attributes::{Attributes, Purpose};
 use wmall_proto::capacity::{CapacityLevel, UsageSample};
 use wmall_proto::chunk::{ChunkCommit, PieceDigest};
 use wmall_proto::identity::{Actor, TokenId, TokenRecord, User};
 use wmall_proto::job::{JobChange, JobKind};
+use wmall_proto::lifecycle::Cursor;
 use wmall_proto::pg::PgKey;
 use wmall_proto::pool::{BucketChange, BucketRules};
+use wmall_proto::rpc::UpkeepCommand;
 use wmall_proto::rpc::{Ack, CommitRequest, Condition, NameCommand, Registration};
 use wmall_proto::{
     Address, BucketName, ChunkId, DiskId, FileId, Incarnation, NodeName, ObjectName, PgId, PoolId, PoolName,
@@ -457,6 +460,14 @@ pub enum Command {
     AllowAccess,
     /// Records the revocations that a data node knows and the restored metadata lacks.
     MergeRevocations(NodeName, Vec<wmall_proto::identity::Revocation>),
+    /// Changes moves, lifecycle rules, mirrors or pools.
+    Upkeep(UpkeepCommand),
+    /// Saves the position of a job that moves objects or, with `None`, completes the job.
+    AdvanceMove(u64, Option<Cursor>),
+    /// Removes those of these objects that a lifecycle rule expires.
+    ExpireObjects(BucketName, Vec<ObjectName>),
+    /// Like `CreateKey`, for a key that signs with an imported secret.
+    ImportKey(AccessKey, Secret, ImportedKey),
 }
 
 impl PromisedChunk {
@@ -483,6 +494,7 @@ impl Command {
             | Self::CommitFile { .. }
             | Self::Store { .. }
             | Self::CreateKey(..)
+            | Self::ImportKey(..)
             | Self::Name(NameCommand::BeginMultipart(..))
             | Self::Name(NameCommand::Restore { .. } | NameCommand::Repin(_) | NameCommand::Import { .. }) => true,
             Self::Name(NameCommand::Remove { .. } | NameCommand::Unpin { .. } | NameCommand::Purge { .. })
@@ -492,6 +504,9 @@ impl Command {
             | Self::RemoveKey(_)
             | Self::SetGrants(_)
             | Self::AllowAccess
+            | Self::Upkeep(_)
+            | Self::AdvanceMove(..)
+            | Self::ExpireObjects(..)
             | Self::MergeRevocations(..)
             // Removing a reader is a revocation.
             | Self::SetKeyring { .. }

@@ -86,6 +86,49 @@ pub(crate) fn witness(node: &NodeName) -> Vec<u8> {
     [WITNESSES, node.as_str().as_bytes()].concat()
 }
 
+pub(crate) const MOVES: &[u8] = b"Ej";
+
+pub(crate) fn move_job(number: u64) -> Vec<u8> {
+    [MOVES, &number.to_be_bytes()].concat()
+}
+
+/// Key prefix of the buckets' lifecycle rules.
+pub(crate) const LIFECYCLES: &[u8] = b"El";
+
+pub(crate) fn lifecycle(bucket: &BucketName) -> Vec<u8> {
+    [LIFECYCLES, bucket.as_str().as_bytes()].concat()
+}
+
+/// Key of a bucket's previous pool, and of the time at which the bucket left it.
+pub(crate) fn previous_pool(bucket: &BucketName) -> Vec<u8> {
+    [b"Ep", bucket.as_str().as_bytes()].concat()
+}
+
+/// Key prefix of the buckets' mirrors.
+pub(crate) const MIRRORS: &[u8] = b"Em";
+
+pub(crate) fn mirrors(bucket: &BucketName) -> Vec<u8> {
+    [MIRRORS, bucket.as_str().as_bytes()].concat()
+}
+
+/// Key prefix of the disk space that moves and expiries have freed after each usage sample.
+pub(crate) const FREED: &[u8] = b"Ef";
+
+pub(crate) fn freed(sample_ms: u64) -> Vec<u8> {
+    [FREED, &sample_ms.to_be_bytes()].concat()
+}
+
+pub(crate) const IMPORTED_KEYS: &[u8] = b"Ek";
+
+pub(crate) fn imported_key(id: &KeyId) -> Vec<u8> {
+    [IMPORTED_KEYS, &id.0].concat()
+}
+
+/// Key of the pools to which buckets have moved a file.
+pub(crate) fn placement(file: &FileId) -> Vec<u8> {
+    key(b'T', &[&file.0])
+}
+
 pub(crate) const PUBLIC: &[u8] = b"B";
 
 /// Key whose presence makes a bucket public.

@@ -4,7 +4,7 @@
 //! Bulk data (files, chunks, names, repair tickets) is read from the database. Small data that every call
 //! needs (cluster map, counters, cached responses, commit feed) is held in memory as [`Derived`] and rebuilt
 //! at startup. Applying takes the write lock and queries take the read lock, so each sees exactly one Raft
-//! index. A dump runs concurrently with both (`dump.rs`). A load fills a second database, which atomically
+//! index. A dump runs concurrently with both. A load fills a second database, which atomically
 //! replaces the first.
 
 mod answers;
@@ -15,9 +15,9 @@ pub mod command;
 mod commands;
 mod context;
 mod derived;
-mod dump;
 mod events;
 mod feed;
+mod file_pools;
 mod keys;
 mod lists;
 mod position;
@@ -45,9 +45,8 @@ pub use apply::Entry;
 pub use clock::Clock;
 pub use commands::{FoundFile, Holders, Shards, clean_groups, slots_and_sources};
 pub use derived::{Counters, Derived, NO_EPOCH, PendingMoveEvents, PoolCounters};
-use dump::Walks;
 pub use position::{Applied, LeaderId, LogId, Member, Membership, StoredMembership};
-pub use queries::{Expected, Listing, Margins, QueryError, UnavailableDisks};
+pub use queries::{DueMove, DuePage, Expected, Listing, Margins, QueryError, UnavailableDisks};
 pub use recount::{Audit, Auditor};
 
 /// The replicated state machine: the state database and the in-memory state derived from it.
@@ -58,8 +57,8 @@ pub struct State {
     damaged: OnceLock<StoreError>,
     /// Held to modify the database or to keep it from changing. Does not block queries.
     changing: Mutex<()>,
-    /// The dump in progress, if any. Writes go through this so that the dump stays consistent.
-    walks: Walks,
+    /// Shared by dumps. A load waits for them, because it deletes the files that they read.
+    dumps: RwLock<()>,
     /// Copy of the cluster clock under its own lock. Raft replies read it, and must not block while a
     /// snapshot is loaded.
     clock: Mutex<Clock>,
@@ -71,8 +70,8 @@ impl State {
         let derived = Derived::load(&*store)?;
         let (damaged, changing) = (OnceLock::new(), Mutex::new(()));
         let clock = Mutex::new(derived.counters.clock);
-        let (derived, walks) = (RwLock::new(derived), Walks::default());
-        Ok(Self { store, derived, damaged, changing, walks, clock })
+
+        Ok(Self { store, derived: RwLock::new(derived), damaged, changing, dumps: RwLock::default(), clock })
     }
 
     pub fn read(&self) -> RwLockReadGuard<'_, Derived> {
@@ -144,7 +143,8 @@ impl State {
             FeedItem::Fenced { .. } => true,
             FeedItem::Committed { chunk, .. } | FeedItem::Deleted(chunk) => {
                 let row = topology.row_of(chunk.pool, &chunk.chunk).map(|(_, row)| row);
-                row.is_some_and(|r| r.holders().any(|(_, disk)| disks.contains(&disk)))
+                // The pool may have been removed since.
+                row.is_none_or(|r| r.holders().any(|(_, disk)| disks.contains(&disk)))
             }
         });
         (now, page)
@@ -190,15 +190,14 @@ impl State {
         &self,
         mut each: impl FnMut(&[u8], &[u8]) -> std::io::Result<()>,
     ) -> Result<Applied, DumpError> {
-        let alone = self.walks.none();
-        let (walking, applied) = {
-            let _still = self.changing();
-            (self.walks.begin(alone), self.applied())
-        };
-        while let Some(page) = walking.page(&*self.store)? {
-            for (key, value) in &page {
-                each(key, value)?;
-            }
+        let _dumping = self.dumps.read().unwrap_or_else(PoisonError::into_inner);
+        let still = self.changing();
+        let pairs = self.store.freeze_all()?;
+        let applied = self.applied();
+        drop(still);
+        for pair in pairs {
+            let (key, value) = pair?;
+            each(&key, &value)?;
         }
         Ok(applied)
     }
@@ -206,20 +205,23 @@ impl State {
     /// Atomically replaces the whole state with `pairs`. Until the load completes, queries see the old state,
     /// and so does a restart after a crash.
     pub fn load(&self, pairs: impl Iterator<Item = Result<Pair, StoreError>>) -> Result<(), StoreError> {
-        let _alone = self.walks.none();
+        let _alone = self.dumps.write().unwrap_or_else(PoisonError::into_inner);
         // Leftovers of an earlier load may be large. Remove them before taking the lock that blocks applying.
         self.store.tidy();
         let still = self.changing();
         let beside = self.store.beside()?;
-        let mut changes = Changes::new();
+        let mut batch = Vec::new();
+        let mut bytes = 0;
         for pair in pairs {
             let (key, value) = pair?;
-            changes.insert(key, Some(value));
-            if changes.len() >= 1024 {
-                beside.apply(&std::mem::take(&mut changes))?;
+            bytes += key.len() + value.len();
+            batch.push((key, Some(value)));
+            if bytes >= wmall_kv::BULK_BYTES {
+                beside.apply(&batch.drain(..).collect())?;
+                bytes = 0;
             }
         }
-        beside.apply(&changes)?;
+        beside.apply(&Changes::from_iter(batch))?;
         beside.flush();
         let loaded = Derived::load(&*beside)?;
         drop(beside);
@@ -289,7 +291,7 @@ impl State {
         changes.extend(starts);
         // Any of the join tokens may have been used since the snapshot was taken.
         changes.extend(derived.join_tokens.keys().map(|id| (keys::token(id), None)));
-        self.walks.change(&*self.store, changes)?;
+        self.store.apply_owned(changes)?;
         *derived = Derived::load(&*self.store)?;
         self.publish_clock(derived.counters.clock);
         Ok(())

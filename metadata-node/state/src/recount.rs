@@ -2,8 +2,11 @@
 //! stored counters and reference counts. It depends only on the key layout, not on the commands that wrote
 //! the data.
 
+mod references;
+mod tally;
+
 use schemars::JsonSchema;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use wmall_kv::StoreError;
 use wmall_proto::attributes::Part;
@@ -13,6 +16,7 @@ use wmall_proto::identity::AuditRecord;
 use wmall_proto::pool::{Bucket, Pool};
 use wmall_proto::{ChunkId, DiskId, FileId, PoolId};
 
+use self::references::References;
 use crate::commands::grants::Policy;
 use crate::commands::multipart::StoredMultipart;
 use crate::derived::{Counters, PoolCounters};
@@ -52,26 +56,25 @@ struct Contents {
 }
 
 /// Checks the consistency of a state database. Pass it every key-value pair, in any order, then call
-/// [`Self::finish`].
+/// [`Self::finish`]. In key order, it needs about two bytes of memory per file.
 #[derive(Default)]
 pub struct Auditor {
     counters: Counters,
-    files: BTreeMap<FileId, StoredFile>,
-    /// Chunk lists by number.
-    lists: BTreeMap<u64, Vec<ChunkId>>,
-    /// Chunk lists that are queued for release, by number.
-    releases: BTreeMap<u64, Release>,
-    parts: Vec<(PoolId, StagedPart)>,
-    chunks: BTreeMap<(PoolId, ChunkId), ChunkRecord>,
+    files: u64,
+    /// Files with neither a reference nor a pin.
+    unused_files: u64,
+    references: References,
+    parts: Vec<StagedPart>,
+    pools: BTreeMap<PoolId, PoolCounters>,
+    marked: PoolCounters,
+    /// Chunks that are marked for deletion although referenced, or neither.
+    wrongly_marked: u64,
     /// Number of stored shard digests, by pool. `striped` holds the expected number per chunk.
     digests: BTreeMap<PoolId, u64>,
     striped: BTreeMap<PoolId, u64>,
     /// Bytes in multipart uploads, by their bucket's `made_at`.
     multipart_bytes: BTreeMap<u64, u64>,
-    /// Number of objects, noncurrent versions and multipart parts that point to each file.
-    names: BTreeMap<FileId, u64>,
-    /// The same according to the index of references, and whether that index is complete.
-    indexed: BTreeMap<FileId, u64>,
+    /// Whether the index of references is complete.
     is_indexed: bool,
     buckets: BTreeMap<String, Bucket>,
     contents: BTreeMap<String, Contents>,
@@ -92,17 +95,21 @@ impl Auditor {
             |at: usize| key.get(at..).and_then(|n| n.try_into().ok()).map(u64::from_be_bytes).ok_or_else(bad);
         match key.first() {
             Some(b'k') => self.counters = decode(value)?,
-            Some(b'f') => drop(self.files.insert(FileId(digest(1)?), decode(value)?)),
-            Some(b'l') => drop(self.lists.insert(number(1)?, decode(value)?)),
-            Some(b'R') => drop(self.releases.insert(number(1)?, decode(value)?)),
+            Some(b'f') => self.take_file(FileId(digest(1)?), &decode(value)?),
+            Some(b'l') => self.references.add_list(number(1)?, decode(value)?),
+            Some(b'R') => {
+                let Release { pools, chunks } = decode(value)?;
+                self.references.add_owner(number(1)?, chunks, &pools);
+            }
             Some(b'u') => {
                 let (_, pool, _) = keys::parse_upload_part(key).ok_or_else(bad)?;
-                self.parts.push((pool, decode(value)?));
+                let part: StagedPart = decode(value)?;
+                self.references.add_owner(part.list, MAX_PIECES_PER_COMMIT as u64, &[pool]);
+                self.parts.push(part);
             }
             Some(b'c') => {
                 let pool = key.get(1..3).and_then(|p| p.try_into().ok()).map(u16::from_be_bytes);
-                let chunk = (PoolId(pool.ok_or_else(bad)?), ChunkId(digest(3)?));
-                self.chunks.insert(chunk, decode(value)?);
+                self.take_chunk(PoolId(pool.ok_or_else(bad)?), ChunkId(digest(3)?), &decode(value)?);
             }
             Some(b's') => {
                 let pool = key.get(1..3).and_then(|p| p.try_into().ok()).map(u16::from_be_bytes);
@@ -120,7 +127,7 @@ impl Auditor {
                 let object: ObjectRecord = decode(value)?;
                 let content = self.contents.entry(bucket.ok_or_else(bad)?.to_string()).or_default();
                 (content.objects, content.bytes) = (content.objects + 1, content.bytes + object.size);
-                *self.names.entry(object.file).or_default() += 1;
+                self.references.names.count(object.file);
             }
             Some(b'x') => {
                 let (bucket, ..) = keys::parse_trash(key).ok_or_else(bad)?;
@@ -128,7 +135,7 @@ impl Auditor {
                 let content = self.contents.entry(bucket.to_string()).or_default();
                 (content.trash, content.trash_bytes) =
                     (content.trash + 1, content.trash_bytes + trash.object.size);
-                *self.names.entry(trash.object.file).or_default() += 1;
+                self.references.names.count(trash.object.file);
             }
             Some(b'C') => {
                 let (bucket, ..) = keys::parse_trash(&key[1..]).ok_or_else(bad)?;
@@ -146,12 +153,12 @@ impl Auditor {
                 let line: AuditRecord = decode(value)?;
                 self.acts.insert(line.number, (line.hash(), line.before));
             }
-            Some(b'P') => *self.names.entry(decode::<Part>(value)?.file).or_default() += 1,
+            Some(b'P') => self.references.names.count(decode::<Part>(value)?.file),
             Some(b'm') => {
                 let upload: StoredMultipart = decode(value)?;
                 *self.multipart_bytes.entry(upload.made_at).or_default() += upload.bytes;
             }
-            Some(b'F') => *self.indexed.entry(FileId(digest(1)?)).or_default() += 1,
+            Some(b'F') => self.references.indexed.count(FileId(digest(1)?)),
             Some(b'D') => self.is_indexed = decode::<Policy>(value)?.cursor.is_none(),
             Some(b'h') => self.events += 1,
             Some(b'w') => self.condemned += 1,
@@ -159,6 +166,29 @@ impl Auditor {
             _ => {}
         }
         Ok(())
+    }
+
+    fn take_file(&mut self, id: FileId, StoredFile { record, lists }: &StoredFile) {
+        self.files += 1;
+        self.unused_files += u64::from(record.references == 0 && record.pin == Pin::None);
+        self.references.names.expect(id, record.references);
+        self.references.indexed.expect(id, record.references);
+        for (at, length) in list_lengths(record).enumerate() {
+            // No list has the number 0, so a missing one is reported.
+            self.references.add_owner(lists.get(at).copied().unwrap_or(0), length, &record.pools);
+        }
+    }
+
+    fn take_chunk(&mut self, pool: PoolId, id: ChunkId, record: &ChunkRecord) {
+        let is_marked = record.condemned.is_some();
+        for sum in
+            [self.pools.entry(pool).or_default()].into_iter().chain(is_marked.then_some(&mut self.marked))
+        {
+            sum.chunks += 1;
+            sum.bytes += u64::from(record.length);
+        }
+        self.wrongly_marked += u64::from(is_marked != (record.references == 0));
+        self.references.chunks.expect((pool, id), record.references);
     }
 
     /// Runs all checks on the pairs added so far and returns the result.
@@ -170,20 +200,16 @@ impl Auditor {
             }
         };
         let c = &self.counters;
-        check("files", c.files, self.files.len() as u64);
+        let chunks = self.pools.values().map(|pool| pool.chunks).sum();
+        check("files", c.files, self.files);
         check("objects", c.objects, self.contents.values().map(|c| c.objects).sum());
         check("noncurrent versions", c.trash, self.contents.values().map(|c| c.trash).sum());
         check("chunks queued for deletion", c.condemned.chunks, self.condemned);
-        check("chunks in all placement groups", self.groups, self.chunks.len() as u64);
+        check("chunks in all placement groups", self.groups, chunks);
         for (disk, count) in &c.tickets {
             check(&format!("repair tickets of {disk}"), *count, self.tickets.get(disk).copied().unwrap_or(0));
         }
         check("event log records", c.events.min(wmall_proto::event::MAX_EVENTS), self.events);
-        check(
-            "the index of references matches (1 = yes)",
-            1,
-            u64::from(!self.is_indexed || self.indexed == self.names),
-        );
         check("audit log records", c.acts, self.acts.len() as u64);
         let mut last = [0; 32];
         let broken =
@@ -191,7 +217,8 @@ impl Auditor {
         check("audit log records that break the hash chain", 0, broken.count() as u64);
         check("last audit record matches the stored hash (1 = yes)", 1, u64::from(last == c.last_act));
         self.check_pools(&mut check);
-        self.check_references(&mut check);
+        check("files that are neither referenced nor pinned", 0, self.unused_files);
+        check("chunks whose deletion mark contradicts their references", 0, self.wrongly_marked);
         let unknown = |name: &&String| !self.buckets.contains_key(*name);
         check(
             "nonexistent buckets that contain objects",
@@ -211,93 +238,31 @@ impl Auditor {
             let meant = |part: &StagedPart| {
                 part.bucket.as_ref().is_some_and(|(b, made)| b.as_str() == name && *made == bucket.made_at)
             };
-            let staged = self.parts.iter().filter(|(_, part)| meant(part)).map(|(_, part)| part.bytes());
+            let staged = self.parts.iter().filter(|part| meant(part)).map(|part| part.bytes());
             let staged = staged.chain(self.multipart_bytes.get(&bucket.made_at).copied());
             check(&format!("staged upload bytes in bucket {name}"), bucket.staged_bytes, staged.sum());
         }
+        troubles.extend(self.references.differences(self.is_indexed));
+        troubles.truncate(MAX_INCONSISTENCIES);
         Audit {
-            files: self.files.len() as u64,
+            files: self.files,
             objects: self.contents.values().map(|c| c.objects).sum(),
-            chunks: self.chunks.len() as u64,
+            chunks,
             buckets: self.buckets.len() as u64,
             troubles,
         }
     }
 
     fn check_pools(&self, check: &mut impl FnMut(&str, u64, u64)) {
-        let mut pools: BTreeMap<PoolId, PoolCounters> = BTreeMap::new();
-        let mut condemned = PoolCounters::default();
-        for ((pool, _), record) in &self.chunks {
-            let counted = pools.entry(*pool).or_default();
-            counted.chunks += 1;
-            counted.bytes += u64::from(record.length);
-            if record.condemned.is_some() {
-                condemned.chunks += 1;
-                condemned.bytes += u64::from(record.length);
-            }
-        }
         for (pool, says) in &self.counters.pools {
-            let counted = pools.get(pool).copied().unwrap_or_default();
+            let counted = self.pools.get(pool).copied().unwrap_or_default();
             check(&format!("chunks in pool {}", pool.0), says.chunks, counted.chunks);
             check(&format!("bytes in pool {}", pool.0), says.bytes, counted.bytes);
             let digests = says.chunks * self.striped.get(pool).copied().unwrap_or(0);
             let there = self.digests.get(pool).copied().unwrap_or(0);
             check(&format!("shard digests in pool {}", pool.0), digests, there);
         }
-        check("chunks marked for deletion", self.counters.condemned.chunks, condemned.chunks);
-        check("bytes of chunks marked for deletion", self.counters.condemned.bytes, condemned.bytes);
-    }
-
-    /// Checks each file's reference count against the names, and each chunk's against the chunk lists.
-    fn check_references(&self, check: &mut impl FnMut(&str, u64, u64)) {
-        let mut wanted: BTreeMap<(PoolId, ChunkId), u64> = BTreeMap::new();
-        let mut owned = BTreeSet::new();
-        let mut count = |list: u64, pools: &[PoolId]| {
-            let ids = self.lists.get(&list).map_or(&[][..], Vec::as_slice);
-            for &pool in pools {
-                ids.iter().for_each(|chunk| *wanted.entry((pool, *chunk)).or_default() += 1);
-            }
-            owned.insert(list).then_some(ids.len() as u64)
-        };
-        for (id, StoredFile { record, lists }) in &self.files {
-            let names = self.names.get(id).copied().unwrap_or(0);
-            check(&format!("names that point to file {id}"), record.references, names);
-            let held = u64::from(names > 0 || record.pin != Pin::None);
-            check(&format!("file {id} is referenced or pinned (1 = yes)"), 1, held);
-            let lengths: Vec<u64> = list_lengths(record).collect();
-            check(&format!("chunk lists of file {id}"), lengths.len() as u64, lists.len() as u64);
-            for (&list, length) in lists.iter().zip(lengths) {
-                let counted = count(list, &record.pools).unwrap_or(0);
-                check(&format!("chunks and manifest blocks in list {list} of file {id}"), length, counted);
-            }
-        }
-        for (pool, part) in &self.parts {
-            let counted = count(part.list, &[*pool]).unwrap_or(0);
-            let what = format!("chunks in list {} of a staged part", part.list);
-            check(&what, MAX_PIECES_PER_COMMIT as u64, counted);
-        }
-        for (&list, release) in &self.releases {
-            let counted = count(list, &release.pools).unwrap_or(0);
-            check(&format!("chunks in list {list}, which is queued for release"), release.chunks, counted);
-        }
-        let stray = self.lists.keys().filter(|list| !owned.contains(list)).count();
-        check("chunk lists without an owner", 0, stray as u64);
-        for (key, record) in &self.chunks {
-            let counted = wanted.remove(key).unwrap_or(0);
-            check(&format!("references to chunk {}", key.1), record.references, counted);
-            let condemned = u64::from(record.condemned.is_some());
-            check(
-                &format!("chunk {} is unreferenced (1 = yes; expected if marked for deletion)", key.1),
-                condemned,
-                u64::from(counted == 0),
-            );
-        }
-        let unknown = |id: &&FileId| !self.files.contains_key(*id);
-        check(
-            "files that a name points to but that have no record",
-            0,
-            self.names.keys().filter(unknown).count() as u64,
-        );
-        check("chunks that are referenced but have no record", 0, wanted.len() as u64);
+        check("chunks marked for deletion", self.counters.condemned.chunks, self.marked.chunks);
+        check("bytes of chunks marked for deletion", self.counters.condemned.bytes, self.marked.bytes);
     }
 }

@@ -83,7 +83,7 @@ impl<'a> Txn<'a> {
         let (mut found, mut after) = (std::collections::BTreeSet::new(), start.map(<[u8]>::to_vec));
         let changed = |key: &Vec<u8>| self.pending.get(key).or_else(|| self.kept.get(key));
         while found.len() < limit {
-            let page = self.store.scan(prefix, after.as_deref(), PAGE)?;
+            let page = self.store.scan(prefix, after.as_deref(), PAGE.min(limit.max(8)))?;
             let Some((end, _)) = page.last() else { break };
             after = Some(end.clone());
             found.extend(
@@ -130,6 +130,11 @@ impl<'a> Txn<'a> {
             }
         }
         Ok(found.into_iter().collect())
+    }
+
+    /// Returns the values of all keys with `prefix`.
+    pub(crate) fn values<T: Decode<()>>(&self, prefix: &[u8]) -> Result<Vec<T>, StoreError> {
+        self.first_under(prefix, usize::MAX)?.iter().filter_map(|key| self.get(key).transpose()).collect()
     }
 
     pub(crate) fn put<T: Encode>(&mut self, key: Vec<u8>, value: &T) {

@@ -63,6 +63,9 @@ pub fn page<K: AsRef<[u8]>, V: AsRef<[u8]>, E>(
     Ok(out)
 }
 
+/// Size of a batch, counting keys and values, from which an engine may write it directly as a sorted table.
+pub const BULK_BYTES: usize = 8 << 20;
+
 /// Iterator over the pairs of a store, in key order.
 pub type Pairs = Box<dyn Iterator<Item = Result<Pair, StoreError>> + Send>;
 
@@ -93,6 +96,12 @@ pub trait Store: Send + Sync + 'static {
         after: Option<&[u8]>,
         bounds: (usize, usize),
     ) -> Result<Vec<Pair>, StoreError>;
+    /// Returns all pairs as they are now. The caller excludes writers during this call, but not while it iterates. The
+    /// default copies the pairs into memory.
+    fn freeze_all(&self) -> Result<Pairs, StoreError> {
+        Ok(Box::new(self.scan(b"", None, usize::MAX)?.into_iter().map(Ok)))
+    }
+
     /// Applies all changes atomically.
     fn apply(&self, changes: &Changes) -> Result<(), StoreError>;
     /// Like [`Store::apply`], but takes ownership of the changes to avoid copying them.

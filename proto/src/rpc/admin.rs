@@ -6,13 +6,16 @@ use serde::{Deserialize, Serialize};
 
 use super::commit::Condition;
 use crate::Role;
+use crate::access_key::ImportedKey;
 use crate::access_key::{KeyId, Secret};
 use crate::address::{Address, MetadataAddress};
 use crate::attributes::Attributes;
 use crate::file::Pin;
+use crate::health::MirrorReport;
 use crate::identity::{Scope, TokenId, User};
 use crate::ids::{FileId, UploadId};
 use crate::job::Operation;
+use crate::lifecycle::{LifecycleRule, MovePlan, MoveRequest};
 use crate::names::{BucketName, NodeName, ObjectName, PoolName};
 use crate::pool::{BucketChange, BucketRules};
 use crate::scheme::Scheme;
@@ -121,6 +124,34 @@ pub enum UserCommand {
     },
     /// Lets access keys and public buckets work again after a restore.
     AllowAccess,
+    /// Changes moves, lifecycle rules, mirrors or pools.
+    Upkeep(UpkeepCommand),
+    /// Like [`Self::CreateKey`], with the id and the secret that another S3 service issued.
+    ImportKey {
+        /// The id and the secret.
+        key: ImportedKey,
+        /// User that the key acts for.
+        user: NodeName,
+        /// Scopes that the key is limited to. If empty, it has all scopes of its user.
+        scopes: Vec<Scope>,
+        /// Validity period in milliseconds, or `None` for a key that does not expire.
+        ttl_ms: Option<u64>,
+    },
+}
+
+/// A command about the background work on buckets. Requires feature level 7.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub enum UpkeepCommand {
+    /// Starts a job, whose progress is measured against the plan. The response is the job's number.
+    StartMove(MoveRequest, MovePlan),
+    /// Adds a lifecycle rule, or replaces the one with the same id.
+    SetRule(BucketName, LifecycleRule),
+    /// Removes the lifecycle rule with this id.
+    RemoveRule(BucketName, String),
+    /// Removes a pool that nothing uses.
+    RemovePool(PoolName),
+    /// Records the progress of the mirror with this name or, with `None`, forgets the mirror.
+    ReportMirror(BucketName, String, Option<MirrorReport>),
 }
 
 /// A change to the Raft membership of the metadata nodes.

@@ -11,7 +11,7 @@ mod query;
 mod raft;
 mod request;
 
-pub use admin::{MemberCommand, NameCommand, Reference, SnapshotInfo, UserCommand};
+pub use admin::{MemberCommand, NameCommand, Reference, SnapshotInfo, UpkeepCommand, UserCommand};
 pub use commit::{CommitOutcome, CommitRequest, Condition};
 pub use data::{
     Ack, AttestRequest, CheckRequest, DoubtedPiece, HeldPiece, ListRequest, PieceCheck, PiecePage,
@@ -28,6 +28,7 @@ pub use request::{DataRequest, MetadataRequest, Request};
 use bincode::{Decode, Encode};
 
 use self::batch::Written;
+use crate::access_key::{ImportedKey, KeyGrant};
 use crate::chunk::MissingPiece;
 use crate::feed::PiecesKnown;
 use crate::ids::IdPage;
@@ -130,7 +131,7 @@ pub enum Response {
     /// data of the successful reads follows, concatenated.
     ReadBatch(Vec<Result<u32, RpcError>>),
     /// Response to [`MetadataRequest::LookUpKey`].
-    Key(crate::access_key::KeyGrant),
+    Key(KeyGrant),
     /// Response to [`DataRequest::ReadLeaf`].
     Leaf(crate::challenge::SliceProof),
     /// Response to [`MetadataRequest::Gateways`].
@@ -144,6 +145,8 @@ pub enum Response {
     Network(crate::network::NetworkStatus),
     /// Response to [`MetadataRequest::Probe`]: the path to each node that responded, in request order.
     Probed(Vec<Option<crate::network::Path>>),
+    /// Like [`Self::Key`], for an imported key. The secret of the grant is not used.
+    ImportedKey(KeyGrant, ImportedKey),
 }
 
 impl TryFrom<Response> for Written {

@@ -10,11 +10,13 @@ use crate::chunk::ChunkView;
 use crate::file::{FilePage, ListEntry, ObjectEntry, ObjectRecord, TrashEntry};
 use crate::grade::{GradesOf, GradesView};
 use crate::grant::{Enforcement, Grant};
+use crate::health::Upkeep;
 use crate::holdings::Holdings;
 use crate::identity::{AuditRecord, TokenRecord, User};
 use crate::ids::{ChunkId, FileId, PoolId};
 use crate::job::{JobView, Operation};
 use crate::layout::LayoutView;
+use crate::lifecycle::{Cursor, LifecycleRule, MovePlan, MoveRequest};
 use crate::names::{BucketName, NodeName, ObjectName};
 use crate::node_or_disk::NodeOrDisk;
 use crate::pool::Bucket;
@@ -198,6 +200,14 @@ pub enum Query {
     Keyring(BucketName),
     /// Whether access keys and public buckets are on hold after a restore.
     AccessHeld,
+    /// The moves and the mirrors. A user gets those of the buckets that it may read.
+    Upkeep,
+    /// What a move would do to the next objects of its bucket.
+    MovePlan(MoveRequest, Cursor),
+    /// A bucket's lifecycle rules.
+    Lifecycle(BucketName),
+    /// Up to 1,000 imported access keys after this one.
+    ImportedKeys(Option<KeyId>),
 }
 
 /// Response to a [`Query`].
@@ -309,4 +319,12 @@ pub enum QueryReply {
     Keyring(Bucket, Option<Vec<u8>>),
     /// Response to [`Query::AccessHeld`].
     AccessHeld(bool),
+    /// Response to [`Query::Upkeep`].
+    Upkeep(Upkeep),
+    /// Response to [`Query::MovePlan`], and where to continue.
+    MovePlan(MovePlan, Option<Cursor>),
+    /// Response to [`Query::Lifecycle`].
+    Lifecycle(Vec<LifecycleRule>),
+    /// Response to [`Query::ImportedKeys`]: the ids that the keys' clients use.
+    ImportedKeys(Vec<String>),
 }

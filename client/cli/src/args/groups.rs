@@ -15,6 +15,7 @@ const GROUPS: &[Group] = &[
             "put",
             "get",
             "sync",
+            "mirror",
             "ls",
             "rm",
             "undelete",

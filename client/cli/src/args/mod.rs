@@ -169,6 +169,11 @@ pub(crate) enum Command {
     /// Files are compared by content, and only new and changed files are copied. Symbolic links and special files
     /// are skipped. The exit code is 1 if any file failed.
     Sync(SyncArgs),
+    /// Copy a bucket to or from another cluster or an S3 service.
+    ///
+    /// Objects keep their CIDs and attributes, and sealed objects stay sealed. Nothing is removed without --delete. The
+    /// exit code is 1 if any object failed.
+    Mirror(crate::cmd::objects::mirror::MirrorArgs),
     /// List the objects in a bucket.
     Ls(LsArgs),
     /// Remove an object, all objects under a prefix, or a file that was uploaded without a name.

@@ -61,6 +61,7 @@ async fn dispatch(context: &Context, command: Command) -> Result<(), Failure> {
         Command::Ls(args) => list::ls(context, args).await,
         Command::Rm(args) => remove::rm(context, args).await,
         Command::Sync(args) => tree::sync::sync(context, args).await,
+        Command::Mirror(args) => Box::pin(objects::mirror::run(context, args)).await,
         Command::Undelete(args) => remove::undelete(context, args).await,
         Command::Pool(command) => buckets::pool(context, command).await,
         Command::Bucket(command) => buckets::bucket(context, command).await,

@@ -150,12 +150,15 @@ fn of_operators(all: &mut Outputs) {
     all.add::<Vec<topology::Group>>(&["pg ls", "pg show"]);
     all.add::<LayoutView>(&["layout show", "layout stage", "layout accept", "layout apply", "layout revert"]);
     all.add::<Vec<JobView>>(&["job ls"]);
-    all.add::<JobView>(&["job show", "job watch", "job pause", "job resume", "job cancel"]);
+    all.add::<JobView>(&["job show", "job watch", "job pause", "job resume", "job cancel", "bucket move"]);
     all.add::<identity::NewToken>(&["node token create"]);
     all.add::<Vec<TokenRecord>>(&["node token ls"]);
     all.add::<Actor>(&["node revoke"]);
     all.add::<super::cluster::keys::NewKey>(&["key create"]);
-    all.add::<Vec<wmall_proto::access_key::AccessKey>>(&["key ls"]);
+    all.add::<Vec<super::cluster::keys::ShownKey>>(&["key ls"]);
+    all.add::<wmall_proto::lifecycle::MovePlan>(&["bucket move"]);
+    all.add::<Vec<wmall_proto::lifecycle::LifecycleRule>>(&["bucket lifecycle ls"]);
+    all.add::<wmall_mirror::MirrorSummary>(&["mirror"]);
     all.add::<Vec<User>>(&["user ls"]);
     all.add::<super::cluster::grants::GrantStatus>(&["user grants"]);
     all.add::<Vec<AuditRecord>>(&["audit"]);

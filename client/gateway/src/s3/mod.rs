@@ -25,7 +25,7 @@ pub(crate) struct Keys(pub(crate) Arc<Gateway>);
 #[async_trait::async_trait]
 impl S3Auth for Keys {
     async fn get_secret_key(&self, key: &str) -> S3Result<SecretKey> {
-        Ok(self.0.sessions.get(key).await?.grant.secret.expose().into())
+        Ok(self.0.sessions.get(key).await?.secret.clone().into())
     }
 }
 

@@ -69,7 +69,7 @@ impl ClientInner {
     /// have failed, refreshes the cluster map and retries until the deadline.
     pub(crate) async fn fetch_chunk(
         self: &Arc<Self>,
-        pool: PoolId,
+        mut pool: PoolId,
         (chunk, origin): (ChunkId, Origin),
         length: u32,
     ) -> Result<Vec<Bytes>, RpcError> {
@@ -80,6 +80,9 @@ impl ClientInner {
             // Retrying cannot help a caller who gets no grant.
             if let Some(error) = self.pass(origin).await.err().filter(|error| !error.code.is_transient()) {
                 return Err(error);
+            }
+            if !self.map.topology().pools.contains_key(&pool) {
+                pool = Box::pin(self.moved_to(origin, pool)).await.unwrap_or(pool);
             }
             let topology = self.map.topology();
             let unknown = || RpcError::not_found(format!("pool number {}", pool.0));
@@ -101,9 +104,22 @@ impl ClientInner {
                 return Err(RpcError::new(ErrorCode::Unavailable, reason)
                     .hint("`wmall chunk show` lists the disks that should hold its pieces"));
             }
+            if topology.pools.len() > 1
+                && let Some(current) = Box::pin(self.moved_to(origin, pool)).await
+            {
+                pool = current;
+                continue;
+            }
             tokio::time::sleep(PAUSE).await;
             Box::pin(self.refresh_for_retry()).await;
         }
+    }
+
+    /// Returns a pool that stores a chunk's file, if the file has moved out of `pool`.
+    async fn moved_to(&self, origin: Origin, pool: PoolId) -> Option<PoolId> {
+        let pools = self.file_page(origin.file, u64::MAX).await.ok()?.record.pools;
+        let current = *pools.last().filter(|_| !pools.contains(&pool))?;
+        self.need_pool(current).await.ok().map(|()| current)
     }
 
     async fn race(self: &Arc<Self>, slots: Vec<SlotTarget>, wanted: Wanted) -> Result<Vec<Bytes>, RpcError> {

@@ -1,8 +1,10 @@
 //! Writes an object whose attributes are known only at its end, from bytes and from stored files.
 
+use std::sync::Arc;
+
 use wmall_manifest::{Chunker, Manifest};
 use wmall_proto::attributes::{Attributes, Purpose};
-use wmall_proto::{ErrorCode, PoolId, RpcError};
+use wmall_proto::{ErrorCode, FileId, PoolId, RpcError};
 
 use super::upload::{Put, Upload};
 use super::{PutOptions, PutSummary};
@@ -31,12 +33,44 @@ impl Client {
     ///
     /// `NotFound` if the bucket does not exist, `BadRequest` if `options` names no object.
     pub async fn writer(&self, options: PutOptions) -> Result<ObjectWriter, ClientError> {
-        let chunk_size = wmall_manifest::check_chunk_size(
-            options.chunk_size.unwrap_or(wmall_proto::chunk::DEFAULT_CHUNK_SIZE),
-        )?;
         let unnamed = || RpcError::new(ErrorCode::BadRequest, "a writer needs an object name");
         self.inner.need_map().await?;
         let place = self.inner.place(&options.object.as_ref().ok_or_else(unnamed)?.0).await?;
+        self.writer_at(place, options)
+    }
+
+    /// Like [`Client::writer`], but stores the bytes and the attributes as they are, also in a sealed bucket. Without an
+    /// object, `options` must name the pool.
+    ///
+    /// # Errors
+    ///
+    /// As [`Client::writer`]. Finishing fails with `Corrupt` unless the file has the id `expected`.
+    pub async fn raw_writer(
+        &self,
+        mut options: PutOptions,
+        expected: Option<FileId>,
+    ) -> Result<ObjectWriter, ClientError> {
+        self.inner.need_map().await?;
+        let pool = match &options.object {
+            Some((bucket, _)) => self.inner.place(bucket).await?.pool,
+            None => self.inner.pool(options.pool.as_ref(), options.scheme).await?.id,
+        };
+        let own_check = options.before_commit.take();
+        options.before_commit = Some(Arc::new(move |id, size| match expected {
+            Some(expected) if id != expected => Err(RpcError::new(
+                ErrorCode::Corrupt,
+                format!("the content has the CID {id} instead of {expected}"),
+            )
+            .into()),
+            _ => own_check.as_ref().map_or(Ok(()), |check| check(id, size)),
+        }));
+        self.writer_at(Place { pool, sealed: None }, options)
+    }
+
+    fn writer_at(&self, place: Place, options: PutOptions) -> Result<ObjectWriter, ClientError> {
+        let chunk_size = wmall_manifest::check_chunk_size(
+            options.chunk_size.unwrap_or(wmall_proto::chunk::DEFAULT_CHUNK_SIZE),
+        )?;
         let sealer = place.keys()?.map(|keys| keys.sealer()).transpose()?;
         let upload = Upload::new(self.inner.clone(), (self.new_upload(), place.pool), &options, false)
             .with_window(WINDOW_BYTES);
@@ -104,6 +138,16 @@ impl ObjectWriter {
         purpose: Purpose,
         attributes: Attributes,
     ) -> Result<PutSummary, ClientError> {
+        self.upload.annotation = Some((purpose, attributes));
+        self.commit().await
+    }
+
+    /// Commits the object without attributes.
+    ///
+    /// # Errors
+    ///
+    /// As [`ObjectWriter::finish`].
+    pub async fn commit(mut self) -> Result<PutSummary, ClientError> {
         if let Some(sealer) = &mut self.sealer {
             self.upload.append(&mut self.chunker, sealer.finish()?).await?;
             self.upload.content_size = Some(self.size);
@@ -112,7 +156,6 @@ impl ObjectWriter {
         if let (Some(chunk), _) = self.chunker.finish() {
             self.upload.send_last(chunk).await?;
         }
-        self.upload.annotation = Some((purpose, attributes));
         self.upload.keys = self.place.keys()?;
         match self.upload.finish(self.size, self.chunk_size, &self.options).await? {
             Put::Done(summary) => Ok(summary),

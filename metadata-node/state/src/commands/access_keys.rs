@@ -1,7 +1,7 @@
 //! Creates, removes and validates access keys.
 
 use wmall_kv::StoreError;
-use wmall_proto::access_key::{AccessKey, KeyGrant, KeyId, Secret};
+use wmall_proto::access_key::{AccessKey, ImportedKey, KeyGrant, KeyId, Secret};
 use wmall_proto::identity::{MAX_SCOPES, User};
 use wmall_proto::rpc::Response;
 use wmall_proto::{ErrorCode, NodeName, RpcError};
@@ -48,6 +48,7 @@ impl Context<'_> {
         let (key, _): StoredKey = self.txn.get(&keys::access_key(id))?.ok_or_else(missing)?;
         self.txn.remove(keys::access_key_of(&key.user, id));
         self.txn.remove(keys::access_key(id));
+        self.txn.remove(keys::imported_key(id));
         Ok(Response::Done)
     }
 
@@ -70,5 +71,10 @@ impl State {
             return Ok(None);
         }
         Ok(Some(KeyGrant { scopes: key.effective_scopes(&self.scopes(&key.user)?), user: key.user, secret }))
+    }
+
+    /// Returns the id and the secret of a key, if it was imported.
+    pub fn imported_key(&self, id: &KeyId) -> Result<Option<ImportedKey>, StoreError> {
+        self.store.get(&keys::imported_key(id))?.as_deref().map(decode).transpose()
     }
 }

@@ -11,6 +11,8 @@ use crate::keys;
 
 /// Maximum number of noncurrent versions deleted per step of a bucket removal. Each may release a whole file.
 const VERSIONS_PER_STEP: usize = 256;
+/// More than the time for which clients cache a bucket's pool, in milliseconds.
+const CACHED_MS: u64 = 60_000;
 
 impl Context<'_> {
     pub(crate) fn create_bucket(&mut self, name: BucketName, pool: &PoolName, rules: BucketRules) -> Outcome {
@@ -59,7 +61,11 @@ impl Context<'_> {
     /// Returns the bucket, or an error if it does not belong to `pool`.
     pub(crate) fn bucket_in(&self, name: &BucketName, pool: PoolId) -> Result<Bucket, Refusal> {
         let bucket = self.bucket(name)?;
-        if bucket.pool == pool {
+        // An upload that began before the bucket moved can still commit.
+        let is_previous = |(previous, left_ms): (PoolId, u64)| {
+            previous == pool && left_ms + CACHED_MS >= self.derived.counters.fenced_before_ms
+        };
+        if bucket.pool == pool || self.txn.get(&keys::previous_pool(name))?.is_some_and(is_previous) {
             return Ok(bucket);
         }
         let reason = format!("bucket {name} belongs to another pool");
@@ -132,6 +138,7 @@ impl Context<'_> {
                 .into());
         }
         self.txn.remove(keys::public(name));
+        self.end_upkeep(name)?;
         self.txn.remove(keys::keyring(name));
         self.txn.put(keys::due(self.now_ms, &Due::Bucket(name.clone())), &());
         self.txn.put(keys::bucket(name), &Bucket { removing: true, ..bucket });

@@ -67,6 +67,9 @@ impl Context<'_> {
         annotation: Option<(Purpose, Attributes)>,
     ) -> Outcome {
         self.check_fence(&file.upload)?;
+        // A move must not bring back a file that was deleted meanwhile.
+        let is_move = matches!(annotation, Some((Purpose::Move { .. }, _)));
+        let pools_before = if is_move { self.file(&file.id)?.0.record.pools } else { Vec::new() };
         let parts = self.staged_parts(&file)?;
         let root = check_manifest(&file, &parts, &chunks)?;
         // The pieces of a part committed in an earlier metadata incarnation may have been deleted since.
@@ -95,8 +98,14 @@ impl Context<'_> {
             self.forget_part(&file.upload, file.pool, number as u32)?;
             self.unstage(part)?;
         }
-        let (new_file, tickets) = self.write_file(&file, root, (lists, rest), judged)?;
-        if let Some(place) = &file.object {
+        let (new_file, tickets) =
+            self.write_file(&file, root, (lists, rest), judged, file.object.is_none() && !is_move)?;
+        if let Some((Purpose::Move { bucket, job }, _)) = annotation {
+            self.complete_move(&file.id, &pools_before, file.pool, bucket, job)?;
+        } else if let Some(place) = &file.object {
+            if !new_file {
+                self.forget_placement(&file.id, &self.bucket(&place.0)?)?;
+            }
             self.apply_naming(place, &file, annotation, shared)?;
         }
         Ok(Response::Committed(CommitOutcome { index: self.index, new_file, tickets }))
@@ -115,7 +124,7 @@ impl Context<'_> {
                 return self.check_part(place, (id, *number), file.size - staged);
             }
             Some((Purpose::Completion(id), _)) => staged += self.open_multipart(place, id)?.bytes,
-            Some((Purpose::Object, _)) | None => {}
+            Some((Purpose::Object | Purpose::Move { .. }, _)) | None => {}
         }
         self.check_set_name(place, file.condition, (&file.id, file.size), (0, staged))?;
         annotation.map_or(Ok(()), |(_, attributes)| self.check_attributes(place, attributes))
@@ -320,6 +329,7 @@ impl Context<'_> {
         merkle_root: [u8; 32],
         (parts, rest): (Vec<u64>, Vec<ChunkId>),
         judged: Vec<CheckedChunk>,
+        pins: bool,
     ) -> Result<(bool, u32), Refusal> {
         let key = keys::file(&file.id);
         let before: Option<StoredFile> = self.txn.get(&key)?;
@@ -354,8 +364,7 @@ impl Context<'_> {
         if new_in_pool {
             stored.record.pools.push(file.pool);
         }
-        if file.object.is_none() {
-            // No name refers to the file, so pin it.
+        if pins {
             self.cancel_pin_expiry(&file.id, &stored.record);
             stored.record.pin = Pin::Held;
         }

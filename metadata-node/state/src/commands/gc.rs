@@ -16,6 +16,7 @@ use wmall_proto::{ChunkId, DiskId, FileId, PoolId, UploadId};
 use crate::command::{CondemnedChunk, Due};
 use crate::context::{Context, Outcome};
 use crate::derived::Derived;
+use crate::file_pools::Placement;
 use crate::lists::{StoredFile, list_lengths};
 use crate::txn::decode;
 use crate::{State, keys};
@@ -66,6 +67,9 @@ impl Context<'_> {
             return Ok(());
         }
         self.txn.remove(key);
+        if self.txn.get::<Placement>(&keys::placement(id))?.is_some() {
+            self.txn.remove(keys::placement(id));
+        }
         lower(&mut self.derived.counters.files, 1);
         for (&list, chunks) in stored.lists.iter().zip(list_lengths(file)) {
             self.orphan_list(list, chunks, &file.pools)?;
@@ -123,7 +127,7 @@ impl Context<'_> {
             if record.references > 0 || record.condemned.map(|c| c.at) != Some(at) {
                 continue;
             }
-            // Pools are never removed, so every chunk has a replica set.
+            // Only empty pools are removed, so every chunk has a replica set.
             let Some((group, row)) = self.derived.topology.row_of(pool, &chunk) else { continue };
             for disk in row.holders().map(|(_, disk)| disk).collect::<Vec<_>>() {
                 self.close_ticket(disk, group, &chunk, |_| true)?;

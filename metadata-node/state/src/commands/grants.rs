@@ -36,13 +36,28 @@ impl Context<'_> {
     }
 
     pub(crate) fn set_grants(&mut self, is_wanted: bool) -> Outcome {
-        let new = || {
-            is_wanted.then(|| Policy { is_wanted, secret: None, epoch: 0, cursor: Some(KINDS[..1].to_vec()) })
-        };
-        if let Some(policy) = self.policy()?.or_else(new) {
+        if is_wanted {
+            self.start_indexing()?;
+        }
+        if let Some(policy) = self.policy()? {
             self.txn.put(keys::GRANTS.to_vec(), &Policy { is_wanted, epoch: policy.epoch + 1, ..policy });
         }
         Ok(Response::Done)
+    }
+
+    /// Starts to keep the index, which moves between pools need too.
+    pub(crate) fn start_indexing(&mut self) -> Result<(), StoreError> {
+        if self.policy()?.is_none() {
+            self.txn.put(
+                keys::GRANTS.to_vec(),
+                &Policy { is_wanted: false, secret: None, epoch: 0, cursor: Some(KINDS[..1].to_vec()) },
+            );
+        }
+        Ok(())
+    }
+
+    pub(crate) fn is_indexed(&self) -> Result<bool, StoreError> {
+        Ok(self.policy()?.is_some_and(|policy| policy.cursor.is_none()))
     }
 
     /// Voids all grants by changing their key.

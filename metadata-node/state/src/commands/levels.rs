@@ -106,6 +106,15 @@ impl State {
         self.require_level(GRANTS, "read grants")
     }
 
+    /// Like [`Self::check_role`], for moves, lifecycle rules, mirrors and imported keys.
+    pub fn check_lifecycle(&self) -> Result<(), RpcError> {
+        self.wait_for_level()?;
+        self.require_level(
+            wmall_proto::release::LIFECYCLE,
+            "moves, lifecycle rules, monitored mirrors and imported keys",
+        )
+    }
+
     /// Like [`Self::check_role`], for the commands that follow a restore.
     pub fn check_guarded_restores(&self) -> Result<(), RpcError> {
         self.require_level(wmall_proto::release::GUARDED_RESTORES, "holds on access")

@@ -16,11 +16,13 @@ pub(crate) mod names;
 pub(crate) mod nodes;
 pub(crate) mod operations;
 pub(crate) mod parts;
+mod pool_moves;
 pub(crate) mod pools;
 pub(crate) mod rebuild;
 mod restored_access;
 mod shared_chunks;
 pub(crate) mod tickets;
+mod upkeep;
 pub(crate) mod uploads;
 
 pub use moves::clean_groups;

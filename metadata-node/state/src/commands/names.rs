@@ -118,7 +118,7 @@ impl Context<'_> {
         Ok(())
     }
 
-    fn remove_name(
+    pub(crate) fn remove_name(
         &mut self,
         bucket: &BucketName,
         name: &ObjectName,

@@ -160,41 +160,24 @@ impl Context<'_> {
     }
 
     fn finish_job(&mut self, mut job: Job, state: JobState) {
-        stop_clock(&mut job, self.now_ms);
-        (job.state, job.ended_ms) = (state, Some(self.now_ms));
+        end(&mut job, state, self.now_ms);
         self.put_job(job);
     }
 
     fn change_job(&mut self, number: u64, change: JobChange) -> Outcome {
+        if let Some(stored) = self.txn.get(&keys::move_job(number))? {
+            return self.change_move(stored, change);
+        }
         let missing = || RpcError::not_found(format!("job {number}")).hint("`wmall job ls` lists the jobs");
         let mut job = self.derived.jobs.get(&number).ok_or_else(missing)?.clone();
-        if job.state.has_ended() {
-            let reason = format!("job {number} has already ended (state: {})", job.state.as_str());
-            return Err(RpcError::new(ErrorCode::PreconditionFailed, reason).into());
-        }
-        match change {
-            JobChange::Pause | JobChange::Resume => {
-                let pause = change == JobChange::Pause;
-                if pause == (job.state == JobState::Paused) {
-                    return Ok(Response::Done);
-                }
-                if pause {
-                    stop_clock(&mut job, self.now_ms);
-                } else {
-                    job.running_since_ms = Some(self.now_ms);
-                }
-                job.state = if pause { JobState::Paused } else { JobState::Running };
-                for disk in &job.disks {
-                    self.change_disk(*disk, |d| d.drain_paused = pause);
-                }
-                self.put_job(job);
+        if change_state(&mut job, change, self.now_ms)? {
+            for disk in &job.disks {
+                match change {
+                    JobChange::Cancel => self.change_disk(*disk, clear_drain_flags),
+                    _ => self.change_disk(*disk, |d| d.drain_paused = change == JobChange::Pause),
+                };
             }
-            JobChange::Cancel => {
-                for disk in &job.disks {
-                    self.change_disk(*disk, clear_drain_flags);
-                }
-                self.finish_job(job, JobState::Cancelled);
-            }
+            self.put_job(job);
         }
         Ok(Response::Done)
     }
@@ -395,6 +378,7 @@ impl Context<'_> {
         while self.derived.samples.len() > MAX_SAMPLES {
             if let Some(old) = self.derived.samples.pop_front() {
                 self.txn.remove(keys::usage(old.at_ms));
+                self.txn.remove(keys::freed(old.at_ms));
             }
         }
         Ok(Response::Done)
@@ -403,6 +387,33 @@ impl Context<'_> {
 
 fn clear_drain_flags(disk: &mut DiskInfo) {
     (disk.draining, disk.drain_paused, disk.successor) = (false, false, None);
+}
+
+/// Applies an operator's change to a job's state. Returns false if the job is in that state already.
+pub(super) fn change_state(job: &mut Job, change: JobChange, now_ms: u64) -> Result<bool, RpcError> {
+    match (change, job.state) {
+        (_, JobState::Done | JobState::Cancelled) => {
+            let reason = format!("job {} has already ended (state: {})", job.number, job.state.as_str());
+            return Err(RpcError::new(ErrorCode::PreconditionFailed, reason));
+        }
+        (JobChange::Pause, JobState::Paused) | (JobChange::Resume, JobState::Running) => return Ok(false),
+        (JobChange::Pause, _) => {
+            stop_clock(job, now_ms);
+            job.state = JobState::Paused;
+        }
+        (JobChange::Resume, _) => {
+            job.running_since_ms = Some(now_ms);
+            job.state = JobState::Running;
+        }
+        (JobChange::Cancel, _) => end(job, JobState::Cancelled, now_ms),
+    }
+    Ok(true)
+}
+
+pub(super) fn end(job: &mut Job, state: JobState, now_ms: u64) {
+    stop_clock(job, now_ms);
+    job.state = state;
+    job.ended_ms = Some(now_ms);
 }
 
 fn stop_clock(job: &mut Job, now_ms: u64) {

@@ -1,6 +1,7 @@
-//! Creates pools from the replica sets that the leader proposes.
+//! Creates pools from the replica sets that the leader proposes, and removes empty pools.
 
 use wmall_proto::pg::PgRow;
+use wmall_proto::pool::Bucket;
 use wmall_proto::rpc::Response;
 use wmall_proto::topology::PoolTable;
 use wmall_proto::{DiskId, ErrorCode, PgId, Pool, PoolId, PoolName, RpcError, Scheme};
@@ -43,6 +44,57 @@ impl Context<'_> {
             self.txn.put(keys::row(id, PgId(number as u32)), row);
         }
         self.change_topology(ChangedPart::All).pools.insert(id, PoolTable { pool, rows });
+        Ok(Response::Done)
+    }
+
+    pub(crate) fn remove_pool(&mut self, name: &PoolName) -> Outcome {
+        let missing =
+            || RpcError::not_found(format!("pool named {name}")).hint("`wmall pool ls` lists the pools");
+        let Pool { id, pg_bits, .. } = *self.derived.topology.pool_named(name).ok_or_else(missing)?;
+        let in_use = |by: String, hint: &str| {
+            Err(RpcError::new(ErrorCode::NotEmpty, format!("pool {name} is in use by {by}"))
+                .hint(hint)
+                .into())
+        };
+        if self.derived.counters.deletion_held {
+            return in_use("data that the restored metadata may not list".into(), "finish the restore first");
+        }
+        for bucket in self.txn.values::<Bucket>(keys::BUCKETS)? {
+            if bucket.pool == id {
+                return in_use(
+                    format!("bucket {}", bucket.name),
+                    "move the whole bucket with `wmall bucket move`",
+                );
+            }
+            if let Some(rule) = self
+                .rules(&bucket.name)?
+                .iter()
+                .find(|rule| rule.destination().is_some_and(|to| to.pool == *name))
+            {
+                return in_use(
+                    format!("rule {:?} of bucket {}", rule.id, bucket.name),
+                    "remove it with `wmall bucket lifecycle rm`",
+                );
+            }
+        }
+        if let Some(active) = self.active_moves()?.find(|active| active.request.to.pool == *name) {
+            return in_use(format!("job {}", active.job.number), "cancel it with `wmall job cancel`");
+        }
+        if let chunks @ 1.. = self.derived.counters.pools.get(&id).map_or(0, |pool| pool.chunks) {
+            return in_use(
+                format!("{chunks} chunks"),
+                "released chunks are deleted after `condemned_grace` (10 minutes by default); if some remain, repeat `wmall bucket move`, and remove files without a name",
+            );
+        }
+        self.txn.remove(keys::pool(id));
+        for group in (0..1 << pg_bits).map(PgId) {
+            self.txn.remove(keys::row(id, group));
+            self.txn.remove(keys::group_count(id, group));
+        }
+        self.derived.groups.retain(|(pool, _), _| *pool != id);
+        self.derived.tickets.retain(|(_, (pool, _)), _| *pool != id);
+        self.derived.counters.pools.remove(&id);
+        self.change_topology(ChangedPart::All).pools.remove(&id);
         Ok(Response::Done)
     }
 }

@@ -17,6 +17,7 @@ use wmall_proto::rpc::{Ack, Condition, Response};
 use wmall_proto::{ChunkId, DiskId, FileId, PgId, PoolId, Release, RpcError, Topology, UploadId};
 
 use crate::LogId;
+use crate::command::CondemnedChunk;
 use crate::command::{Due, FileCommit};
 use crate::commands::commit::CheckedChunk;
 use crate::context::{Context, Outcome, Refusal};
@@ -177,9 +178,45 @@ impl State {
         self.store.get(&keys::file(id))?.map(|stored| Ok(decode::<StoredFile>(&stored)?.record)).transpose()
     }
 
+    /// Returns the pools that store a file.
+    pub fn pools_of(&self, id: &FileId) -> Result<Vec<PoolId>, StoreError> {
+        Ok(self.file_record(id)?.map(|record| record.pools).unwrap_or_default())
+    }
+
+    /// Like [`Self::adopt_files`], for a known file that has moved out of the pools `left`.
+    pub fn adopt_moved(
+        &self,
+        file: FoundFile,
+        left: &[PoolId],
+        pins: bool,
+        map: &Topology,
+        holders: &Holders,
+        shards: &Shards,
+    ) -> Result<(), StoreError> {
+        let id = file.manifest.id();
+        let chunks = [file.manifest.chunks(), &file.manifest.block_ids()].concat();
+        let pin = self.file_record(&id)?.map_or(Pin::Held, |record| record.pin);
+        self.adopt_files(&[file], map, holders, shards)?;
+        let index = self.read().index();
+        self.amend(index, |context| {
+            let (mut stored, _) = context.file(&id)?;
+            if pin == Pin::None && !pins {
+                stored.record.pin = pin;
+            }
+            let first_copy = context.derived.counters.next_list + 1;
+            context.leave_pools(&id, stored, left)?;
+            // Delete the old chunks now. They have no pieces, and would count as lost.
+            context.release_lists(&Vec::from_iter(first_copy..=context.derived.counters.next_list))?;
+            let old = left
+                .iter()
+                .flat_map(|&pool| chunks.iter().map(move |&chunk| CondemnedChunk { pool, chunk, at: index }));
+            context.delete_chunks(&Vec::from_iter(old)).map(drop)
+        })
+    }
+
     /// Returns whether a pool stores a file.
     pub fn has_file(&self, pool: PoolId, id: &FileId) -> Result<bool, StoreError> {
-        Ok(self.file_record(id)?.is_some_and(|record| record.pools.contains(&pool)))
+        Ok(self.pools_of(id)?.contains(&pool))
     }
 
     /// Returns whether a file or an upload refers to a chunk.
@@ -224,7 +261,7 @@ impl State {
                     parts: 0,
                     ack: Ack::Quorum,
                 };
-                context.write_file(&commit, *manifest.root(), (parts, rest), judged)?;
+                context.write_file(&commit, *manifest.root(), (parts, rest), judged, true)?;
             }
             Ok(())
         })
@@ -283,7 +320,7 @@ impl State {
         // No data node follows the commit feed during a rebuild.
         context.feed.clear();
         let changes = context.finish();
-        self.walks.change(&*self.store, changes)
+        self.store.apply_owned(changes)
     }
 }
 

@@ -1,6 +1,7 @@
 //! Queries for gateways: attributes, public buckets, access keys and multipart uploads.
 
 use wmall_kv::{Pair, StoreError};
+use wmall_proto::access_key::ImportedKey;
 use wmall_proto::access_key::KeyId;
 use wmall_proto::attributes::{Attributes, Multipart};
 use wmall_proto::file::ListEntry;
@@ -61,6 +62,12 @@ impl State {
             self.page(keys::ACCESS_KEYS, after.map(keys::access_key).as_deref(), MAX_LISTING)?;
         let stored: Vec<StoredKey> = values(&pairs)?;
         Ok(QueryReply::Keys(stored.into_iter().map(|(key, ..)| key).collect(), more))
+    }
+
+    pub(super) fn imported_keys(&self, after: Option<&KeyId>) -> Result<QueryReply, QueryError> {
+        let (pairs, _) =
+            self.page(keys::IMPORTED_KEYS, after.map(keys::imported_key).as_deref(), MAX_LISTING)?;
+        Ok(QueryReply::ImportedKeys(values::<ImportedKey>(&pairs)?.into_iter().map(|key| key.name).collect()))
     }
 
     pub(super) fn multiparts(

@@ -34,6 +34,17 @@ impl State {
         Ok(ready.and_then(|policy| Some(GrantKey::derive(&policy.secret?, policy.epoch))))
     }
 
+    /// Returns whether the index of references is being built.
+    pub fn is_indexing(&self) -> Result<bool, StoreError> {
+        Ok(self
+            .store
+            .get(keys::GRANTS)?
+            .as_deref()
+            .map(decode::<Policy>)
+            .transpose()?
+            .is_some_and(|policy| policy.cursor.is_some()))
+    }
+
     /// Returns whether grants are enforced.
     pub fn enforcement(&self) -> Result<Enforcement, StoreError> {
         Ok(match self.grant_policy()? {

@@ -9,6 +9,7 @@ mod grants;
 pub(crate) mod missing;
 pub(crate) mod places;
 pub(crate) mod ranges;
+mod upkeep;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -36,6 +37,7 @@ use crate::{State, keys};
 pub use challenge_targets::Expected;
 pub use grades::Margins;
 pub use missing::Listing;
+pub use upkeep::{DueMove, DuePage};
 
 /// Maximum number of items in one page of a listing.
 const MAX_LISTING: u32 = 1000;
@@ -77,6 +79,7 @@ impl State {
     /// Runs a query. `silent` is the set of disks to treat as unavailable.
     pub fn query(&self, query: &Query, silent: &UnavailableDisks) -> Result<QueryReply, QueryError> {
         let answer = match query {
+            Query::MovePlan(request, cursor) => self.plan_move(request, cursor),
             Query::Groups { pool, first } => self.grades_of_groups(*pool, *first, silent),
             Query::Grades(of) => self.grades_of(of, silent).map(QueryReply::Grades),
             _ => self.answer(query, silent),
@@ -159,6 +162,8 @@ impl State {
                 let events = pairs.iter().map(|(_, value)| decode(value)).collect::<Result<_, _>>()?;
                 Ok(QueryReply::Events { events, more })
             }
+            Query::Lifecycle(bucket) => self.lifecycle(bucket).map(QueryReply::Lifecycle),
+            Query::ImportedKeys(after) => self.imported_keys(after.as_ref()),
             Query::AccessHeld => Ok(QueryReply::AccessHeld(self.is_access_held()?)),
             Query::Enforcement => Ok(QueryReply::Enforcement(self.enforcement()?)),
             Query::Grant { .. } | Query::Salvage { .. } => {
@@ -171,6 +176,8 @@ impl State {
             | Query::CapacityPlan(_)
             | Query::Jobs
             | Query::Holdings
+            | Query::Upkeep
+            | Query::MovePlan(..)
             | Query::Layout
             | Query::Grades(_)
             | Query::Groups { .. } => {
@@ -209,7 +216,7 @@ impl State {
         let missing = || RpcError::not_found(format!("object {bucket}/{name}"));
         let record: ObjectRecord = decode(&stored.ok_or_else(missing)?)?;
         let file = self.file_page(&record.file, 0)?;
-        Ok(QueryReply::Object { record, pool, file })
+        Ok(QueryReply::Object { record, pool: crate::file_pools::pool_to_read(&file.record, pool), file })
     }
 
     fn bucket(&self, name: &BucketName) -> Result<Bucket, QueryError> {

@@ -8,6 +8,7 @@ mod gateway;
 mod grants;
 mod identity;
 mod levels;
+mod lifecycle;
 mod moves;
 mod nodes;
 mod operations;

@@ -246,6 +246,11 @@ impl<S: OnDisk> Store for Buffered<S> {
         Ok(())
     }
 
+    fn freeze_all(&self) -> Result<Pairs, StoreError> {
+        self.shared.drain()?;
+        self.shared.below.freeze_all()
+    }
+
     fn clear(&self) -> Result<(), StoreError> {
         let _one = self.shared.writing.lock().unwrap_or_else(PoisonError::into_inner);
         let mut tables = self.shared.write();

@@ -4,6 +4,7 @@
 //! the last memtable flush ([`Tree::write_out`]).
 
 use std::fs;
+use std::ops::Bound;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::{Duration, Instant};
@@ -13,13 +14,12 @@ use lsm_tree::{AbstractTree, AnyTree, Cache, Config, Guard, SeqNo, SequenceNumbe
 use wmall_kv::{Changes, Freeze, Pair, Pairs, Store, StoreError};
 
 use super::merger::Merger;
-use super::trust::{OnDisk, Trust, catching};
-use crate::boot::boot_id;
+use super::trust::{OnDisk, Trust, catching, mark_origin};
 
 /// Size of the cache for blocks, indexes and filters, in bytes.
 const CACHE_BYTES: u64 = 24 << 20;
 /// Memtable size in bytes that triggers a flush. This bounds the replay after a crash.
-const FLUSH_BYTES: u64 = 8 << 20;
+const FLUSH_BYTES: u64 = wmall_kv::BULK_BYTES as u64;
 /// A write flushes the memtable if the last flush is this old, so that a lightly used view stays near the end
 /// of its log.
 const WRITTEN_EVERY: Duration = Duration::from_secs(60);
@@ -96,7 +96,8 @@ impl Tree {
     /// Applies a batch atomically: either all of its changes reach the disk or none do.
     fn apply(&self, changes: &Changes) -> lsm_tree::Result<()> {
         let mut written = self.written.lock().unwrap_or_else(PoisonError::into_inner);
-        let bytes = changes.values().flatten().map(|value| value.len() as u64).sum();
+        let bytes =
+            changes.iter().map(|(key, value)| (key.len() + value.as_ref().map_or(0, Vec::len)) as u64).sum();
         self.merger.expect(bytes);
         if bytes >= FLUSH_BYTES {
             self.ingest(changes)?;
@@ -143,6 +144,8 @@ impl Tree {
 }
 
 impl OnDisk for LsmStore {
+    const IS_CRASH_SAFE: bool = true;
+
     fn open(folder: &Path) -> Result<Self, StoreError> {
         let (cache, trust) = (Arc::new(Cache::with_capacity_bytes(CACHE_BYTES)), Trust::new(folder));
         let map = catching("opening", || {
@@ -166,6 +169,12 @@ impl OnDisk for LsmStore {
         let (folder, map) = (folder.to_path_buf(), RwLock::new(Arc::new(map)));
         Ok(Self { folder, cache, map, beside: Mutex::default(), trust })
     }
+}
+
+/// Returns the first key after those with `prefix`. Without that bound, a scan would also read the tombstones beyond it.
+fn prefix_end(prefix: &[u8]) -> Option<Vec<u8>> {
+    let last = prefix.iter().rposition(|byte| *byte < u8::MAX)?;
+    Some([&prefix[..last], &[prefix[last] + 1]].concat())
 }
 
 fn turn_is(turn: u64) -> Changes {
@@ -199,13 +208,26 @@ impl Store for LsmStore {
         (limit, bytes): (usize, usize),
     ) -> Result<Vec<Pair>, StoreError> {
         self.trust.guard("listing", || {
-            let pairs = self.map().tree.range(wmall_kv::range_of(prefix, after), SeqNo::MAX, None);
+            let (start, _) = wmall_kv::range_of(prefix, after);
+            let end = prefix_end(prefix);
+            if after.zip(end.as_deref()).is_some_and(|(after, end)| after >= end) {
+                return Ok(Vec::new());
+            }
+            let pairs = self.map().tree.range(
+                (start, end.map_or(Bound::Unbounded, Bound::Excluded)),
+                SeqNo::MAX,
+                None,
+            );
             wmall_kv::page(pairs.take(limit).map(Guard::into_inner), prefix, bytes)
         })
     }
 
     fn apply(&self, changes: &Changes) -> Result<(), StoreError> {
         self.trust.guard("writing", || self.map().apply(changes))
+    }
+
+    fn freeze_all(&self) -> Result<Pairs, StoreError> {
+        self.freeze(b"")
     }
 
     fn clear(&self) -> Result<(), StoreError> {
@@ -223,7 +245,7 @@ impl Store for LsmStore {
         let (folder, cache, trust) = (self.folder.clone(), self.cache.clone(), self.trust.clone());
         let map = RwLock::new(tree);
         let beside = Self { folder, cache, map, beside: Mutex::default(), trust };
-        beside.mark_boot(&boot_id())?;
+        mark_origin(&beside, &self.folder)?;
         Ok(Box::new(beside))
     }
 

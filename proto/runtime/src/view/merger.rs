@@ -25,6 +25,10 @@ const PATIENCE: u8 = 16;
 /// deleted.
 const BULK_ROOM: u64 = 4 << 30;
 
+/// Free bytes that any other compaction may need, and the most level-0 runs that wait for them.
+const USUAL_ROOM: u64 = 256 << 20;
+const MAX_POSTPONED: usize = 200;
+
 /// Size of the first level. `tables` is also the number of level-0 tables that triggers a compaction.
 #[derive(Debug, PartialEq, Eq)]
 struct FirstLevel {
@@ -57,6 +61,10 @@ impl Levels {
     /// Runs one compaction pass. Old versions of a key are never read, so none are kept.
     fn merge(&self) -> lsm_tree::Result<()> {
         let free = || free_bytes(&self.tree.tree_config().path).unwrap_or(0);
+        // Running out of space would cost a rebuild, while more runs only slow reads down.
+        if self.tree.l0_run_count() < MAX_POSTPONED && free() < self.tree.disk_space().min(USUAL_ROOM) {
+            return Ok(());
+        }
         let FirstLevel { tables, table_bytes } = FirstLevel::of(self.bulk_for.load(Ordering::Relaxed), free);
         let strategy =
             Arc::new(Leveled::default().with_l0_threshold(tables).with_table_target_size(table_bytes));

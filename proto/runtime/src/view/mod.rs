@@ -2,11 +2,10 @@
 //! database of a metadata node or validator, and the index of a data node's disk.
 //!
 //! Two engines implement the same narrow interface, and both are written in large batches (`buffered.rs`):
-//! lsm-tree on metadata nodes and validators (`lsm_store.rs`), and sled on data nodes (`sled_store.rs`).
-//! Writes are not synced and the latest ones may be lost in a crash, so no acknowledgement relies on a view.
-//! Every batch records its log position, and the owner replays the log from there. A view that was written
-//! during an earlier boot of the machine, or that its engine cannot open, is moved aside and rebuilt
-//! (`trust.rs`).
+//! lsm-tree for the databases of nodes (`lsm_store.rs`), and sled for indexes that are cheap to rebuild
+//! (`sled_store.rs`). The latest writes may be lost in a crash, so no acknowledgement relies on a view. Every batch
+//! records its log position, and the owner replays the log from there. A view that cannot be trusted is moved aside
+//! and rebuilt (`trust.rs`).
 
 mod buffered;
 mod lsm_store;
@@ -100,6 +99,26 @@ mod tests {
             let again = S::open_trusted(&view).unwrap();
             assert_eq!(keys(&again), [b"after".to_vec(), format!("round-{round}").into_bytes()]);
         }
+    }
+
+    #[test]
+    fn only_an_lsm_tree_in_its_own_directory_survives_a_reboot() {
+        let directory = tempfile::tempdir().unwrap();
+        let [lsm, sled, copy] = ["lsm", "sled", "copy"].map(|name| directory.path().join(name));
+        let store = LsmStore::create_anew(&lsm).unwrap();
+        store.clear().unwrap();
+        store.apply(&batch_of(1)).unwrap();
+        store.mark_boot("earlier").unwrap();
+        drop(store);
+        copy_folder(&lsm, &copy, &mut Vec::new());
+        assert_eq!(LsmStore::open_trusted(&lsm).unwrap().scan(b"", None, 99).unwrap(), after(1));
+        assert!(LsmStore::open_trusted(&copy).is_none());
+
+        let store = SledStore::create_anew(&sled).unwrap();
+        store.mark_boot("earlier").unwrap();
+        store.flush();
+        drop(store);
+        assert!(SledStore::open_trusted(&sled).is_none());
     }
 
     #[test]

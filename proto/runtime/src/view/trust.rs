@@ -1,7 +1,11 @@
-//! Decides whether a view on disk can be trusted, using its boot ID and a `.suspect` marker file. Both
-//! engines share these rules.
+//! Decides whether a view on disk can be trusted.
+//!
+//! A view with a `.suspect` marker file is never trusted. After a reboot, a view is trusted only if its engine syncs and
+//! checksums what it writes, and if it is still in the directory where it was written. A copy may have been taken while
+//! the node ran, so its files need not match each other or the log.
 
 use std::fs;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
@@ -11,9 +15,14 @@ use crate::boot::boot_id;
 
 /// Key that stores the ID of the boot during which the view was last written.
 const BOOT_KEY: &[u8] = b"\0boot";
+/// Key that identifies the directory in which the view was last written.
+const DIRECTORY_KEY: &[u8] = b"\0directory";
 
 /// A view (a rebuildable database) stored in its own directory.
 pub trait OnDisk: Store + Sized {
+    /// Whether a power cut leaves the engine at the end of an earlier batch.
+    const IS_CRASH_SAFE: bool = false;
+
     /// Opens the view in `folder`, creating an empty one if none exists. Corrupt files produce an error, even
     /// if the engine panics on them.
     fn open(folder: &Path) -> Result<Self, StoreError>;
@@ -25,7 +34,7 @@ pub trait OnDisk: Store + Sized {
     /// therefore marked suspect while it is being opened, so that the next start rebuilds it.
     fn open_trusted(folder: &Path) -> Option<Self> {
         let boot = boot_id();
-        if boot.is_empty() || suspect_mark(folder).exists() {
+        if boot.is_empty() && !Self::IS_CRASH_SAFE || suspect_mark(folder).exists() {
             tracing::warn!(
                 name: "a_view_failed_before_or_the_boot_cannot_be_told_it_is_built_anew",
                 "rebuilding a database: it failed earlier, or the machine's boot ID is unavailable"
@@ -42,16 +51,18 @@ pub trait OnDisk: Store + Sized {
             .inspect_err(|e| tracing::warn!(name: "a_view_can_t_be_read", %e, "cannot read a database"))
             .ok()?;
         // A view without a boot ID was never completely written, unless it is new.
-        let same = stored.as_deref().map(|b| b == boot.as_bytes());
+        let same = stored.as_deref().map(|b| !b.is_empty() && b == boot.as_bytes());
         let is_new = || store.scan(b"", None, 1).is_ok_and(|pairs| pairs.is_empty());
-        if !same.unwrap_or_else(is_new) {
+        let is_durable =
+            Self::IS_CRASH_SAFE && store.get(DIRECTORY_KEY).ok()? == Some(directory_id(folder).ok()?);
+        if !is_durable && !same.unwrap_or_else(is_new) {
             tracing::info!(
                 name: "the_machine_was_started_anew_since_the_view_was_written",
-                "the machine has rebooted since the database was written"
+                "rebuilding a database that is not known to be intact after the reboot"
             );
             return None;
         }
-        store.mark_boot(&boot).ok()?;
+        mark_origin(&store, folder).ok()?;
         trust.trust();
         Some(store)
     }
@@ -66,13 +77,14 @@ pub trait OnDisk: Store + Sized {
                 fs::remove_dir_all(&aside).map_err(failed)?;
             }
             fs::rename(folder, &aside).map_err(failed)?;
+            sync_parent(folder).map_err(failed)?;
         }
         match fs::remove_file(suspect_mark(folder)) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(failed(error)),
             _ => {}
         }
         let store = Self::open(folder)?;
-        store.mark_boot(&boot_id())?;
+        mark_origin(&store, folder)?;
         Ok(store)
     }
 
@@ -80,6 +92,23 @@ pub trait OnDisk: Store + Sized {
     fn mark_boot(&self, boot: &str) -> Result<(), StoreError> {
         self.apply(&Changes::from([(BOOT_KEY.to_vec(), Some(boot.as_bytes().to_vec()))]))
     }
+}
+
+/// Returns a directory's inode number and creation time, which a copy does not share.
+fn directory_id(folder: &Path) -> Result<Vec<u8>, StoreError> {
+    let metadata = fs::metadata(folder).map_err(|error| StoreError(error.to_string()))?;
+    let created = metadata.created().ok().and_then(|time| time.duration_since(std::time::UNIX_EPOCH).ok());
+    Ok(format!("{} {}", metadata.ino(), created.unwrap_or_default().as_nanos()).into())
+}
+
+/// Records the current boot and the view's directory.
+pub(super) fn mark_origin(store: &impl OnDisk, folder: &Path) -> Result<(), StoreError> {
+    store.apply(&Changes::from([(DIRECTORY_KEY.to_vec(), Some(directory_id(folder)?))]))?;
+    store.mark_boot(&boot_id())
+}
+
+fn sync_parent(folder: &Path) -> std::io::Result<()> {
+    std::path::absolute(folder)?.parent().map_or(Ok(()), |parent| fs::File::open(parent)?.sync_all())
 }
 
 /// Returns the path of the suspect marker. It lies next to the view's directory, which belongs to the engine.
@@ -124,7 +153,9 @@ impl Trust {
     }
 
     pub(super) fn distrust(&self) {
-        if let Err(error) = fs::write(suspect_mark(&self.folder), b"") {
+        if let Err(error) =
+            fs::write(suspect_mark(&self.folder), b"").and_then(|()| sync_parent(&self.folder))
+        {
             tracing::error!(
                 name: "a_view_could_not_be_marked_remove_its_folder_before_the_next_start",
                 %error,
@@ -134,7 +165,8 @@ impl Trust {
     }
 
     pub(super) fn trust(&self) {
-        if let Err(error) = fs::remove_file(suspect_mark(&self.folder))
+        if let Err(error) =
+            fs::remove_file(suspect_mark(&self.folder)).and_then(|()| sync_parent(&self.folder))
             && error.kind() != std::io::ErrorKind::NotFound
         {
             tracing::warn!(

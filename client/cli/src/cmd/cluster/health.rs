@@ -10,7 +10,7 @@ use wmall_proto::health::{
 };
 use wmall_proto::job::Operation;
 use wmall_proto::network::{CHAIN_NETWORK, NetworkStatus, STORE_NETWORK};
-use wmall_proto::release::{GATEWAYS, GUARDED_RESTORES, WIDE_AREA};
+use wmall_proto::release::{GATEWAYS, GUARDED_RESTORES, LIFECYCLE, WIDE_AREA};
 use wmall_proto::status::ClusterStatus;
 use wmall_proto::{Address, BucketName};
 
@@ -66,6 +66,7 @@ pub(crate) async fn run(context: &Context, command: Option<HealthCommand>) -> Re
         &[
             gateway_health(&gateways),
             access_health(is_access_held),
+            if status.feature_level >= LIFECYCLE { store.upkeep().await?.findings() } else { Vec::new() },
             chain_health(&answers),
             of_store.findings(&STORE_NETWORK),
             of_chain,

@@ -1,10 +1,10 @@
-//! `wmall job`: lists, watches and controls the jobs that move data off disks.
+//! `wmall job`: lists, watches and controls the jobs that move data off disks or to another pool.
 
 use std::time::{Duration, Instant};
 
 use clap::Subcommand;
 use wmall_client::Client;
-use wmall_proto::job::{JobChange, JobState, JobView, Operation};
+use wmall_proto::job::{JobChange, JobKind, JobState, JobView, Operation};
 
 use crate::cmd::context::Context;
 use crate::cmd::parse::parse_duration;
@@ -38,7 +38,7 @@ pub(crate) enum JobCommand {
         /// Job number, as shown by `wmall job ls`.
         number: u64,
     },
-    /// Cancel a job. Its disks keep their remaining data and accept new data again.
+    /// Cancel a job. What it has moved stays moved, and drained disks accept new data again.
     Cancel {
         /// Job number, as shown by `wmall job ls`.
         number: u64,
@@ -115,7 +115,8 @@ fn progress(view: &JobView) -> String {
     let left = view.slots_left + view.leaving;
     let eta = view.eta_ms.map_or_else(String::new, |ms| format!(", about {} left", span(ms)));
     let permille = view.permille();
-    format!("{}.{}%, {left} of {} slots left{eta}", permille / 10, permille % 10, view.job.slots)
+    let unit = if view.job.kind == JobKind::Move { "objects" } else { "slots" };
+    format!("{}.{}%, {left} of {} {unit} left{eta}", permille / 10, permille % 10, view.job.slots)
 }
 
 fn span(ms: u64) -> String {
@@ -138,7 +139,7 @@ fn list(jobs: &[JobView]) -> String {
     table(&["job", "kind", "what", "state", "done", "left", "begun"], jobs.iter().map(row))
 }
 
-fn describe(view: &JobView) -> String {
+pub(crate) fn describe(view: &JobView) -> String {
     let job = &view.job;
     let ended = job.ended_ms.map_or_else(|| "-".into(), time);
     let stuck = match view.stuck {

@@ -1,5 +1,6 @@
 //! `wmall key` and `wmall share`: access keys for gateways, and presigned URLs.
 
+use std::io::{BufRead, IsTerminal, Read};
 use std::time::Duration;
 
 use clap::Subcommand;
@@ -7,7 +8,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use wmall_gateway::{MAX_PRESIGNED, Signer};
 use wmall_proto::NodeName;
-use wmall_proto::access_key::{AccessKey, KeyId};
+use wmall_proto::access_key::{AccessKey, ImportedKey, KeyId};
 use wmall_proto::identity::Scope;
 
 use crate::cmd::context::Context;
@@ -18,24 +19,56 @@ use crate::output::{line, table, time};
 #[derive(Debug, Subcommand)]
 pub(crate) enum KeyCommand {
     /// Create an access key, and print its secret once.
-    Create {
-        /// User that the key acts for.
-        #[arg(long)]
-        user: NodeName,
-        /// Limit the key to this permission, such as BUCKET:read. Repeatable. [default: all of the user's]
-        #[arg(long = "scope", value_name = "SCOPE")]
-        scopes: Vec<Scope>,
-        /// Time until the key expires, such as 90d. [default: never]
-        #[arg(long, value_parser = parse_duration, value_name = "TIME")]
-        ttl: Option<Duration>,
+    Create(KeyArgs),
+    /// Keep a key of another S3 service, so that its clients need no new one. Reads the secret from standard input.
+    Import {
+        /// The access key id that the clients use.
+        id: String,
+        #[command(flatten)]
+        args: KeyArgs,
     },
     /// List the access keys.
     Ls,
     /// Remove an access key. It stops working within two seconds.
     Rm {
         /// Id of the key, as shown by `wmall key ls`.
-        id: KeyId,
+        id: String,
     },
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct KeyArgs {
+    /// User that the key acts for.
+    #[arg(long)]
+    user: NodeName,
+    /// Limit the key to this permission, such as BUCKET:read. Repeatable. [default: all of the user's]
+    #[arg(long = "scope", value_name = "SCOPE")]
+    scopes: Vec<Scope>,
+    /// Time until the key expires, such as 90d. [default: never]
+    #[arg(long, value_parser = parse_duration, value_name = "TIME")]
+    ttl: Option<Duration>,
+}
+
+/// An access key, without its secret.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct ShownKey {
+    #[serde(flatten)]
+    key: AccessKey,
+    /// The id that the clients of an imported key use.
+    imported_as: Option<String>,
+}
+
+fn read_secret() -> Result<String, Failure> {
+    if std::io::stdin().is_terminal() {
+        eprint!("secret: ");
+    }
+    let mut text = String::new();
+    std::io::stdin()
+        .lock()
+        .take(1024)
+        .read_line(&mut text)
+        .map_err(|why| Failure::local("reading the secret", &why))?;
+    Ok(text.trim_start_matches('\u{feff}').trim().into())
 }
 
 /// A newly created access key, including its secret.
@@ -48,31 +81,45 @@ pub(crate) struct NewKey {
 pub(crate) async fn key(context: &Context, command: KeyCommand) -> Result<(), Failure> {
     let store = context.connect().await?;
     match command {
-        KeyCommand::Create { user, scopes, ttl } => {
+        KeyCommand::Create(KeyArgs { user, scopes, ttl }) => {
             let (id, secret) = store.create_key(user, scopes, ttl).await?;
             let show =
                 |key: &NewKey| format!("AWS_ACCESS_KEY_ID={}\nAWS_SECRET_ACCESS_KEY={}", key.id, key.secret);
             context.format.print(&NewKey { id, secret: secret.expose() }, show)?;
             context.confirm("the secret is not shown again");
         }
+        KeyCommand::Import { id, args: KeyArgs { user, scopes, ttl } } => {
+            store
+                .import_key(ImportedKey { name: id.clone(), secret: read_secret()? }, user, scopes, ttl)
+                .await?;
+            context.confirm(format!("imported access key {id}"));
+        }
         KeyCommand::Ls => {
-            let row = |key: &AccessKey| {
+            let mut imported = store.imported_keys().await?;
+            let keys = Vec::from_iter(
+                store
+                    .keys()
+                    .await?
+                    .into_iter()
+                    .map(|key| ShownKey { imported_as: imported.remove(&key.id), key }),
+            );
+            let row = |ShownKey { key, imported_as }: &ShownKey| {
                 let scopes: Vec<String> = key.scopes.iter().map(ToString::to_string).collect();
                 let scopes = if scopes.is_empty() { "as the user".into() } else { scopes.join(" ") };
                 vec![
-                    key.id.to_string(),
+                    imported_as.as_ref().map_or(key.id.to_string(), |name| format!("{name} ({})", key.id)),
                     key.user.to_string(),
                     scopes,
                     time(key.created_ms),
                     key.expires_ms.map_or_else(|| "never".into(), time),
                 ]
             };
-            context.format.print(&store.keys().await?, |keys| {
+            context.format.print(&keys, |keys| {
                 table(&["id", "user", "scopes", "created", "expires"], keys.iter().map(row))
             })?;
         }
         KeyCommand::Rm { id } => {
-            store.remove_key(id).await?;
+            store.remove_key(KeyId::of_name(&id)).await?;
             context.confirm(format!("removed access key {id}"));
         }
     }

@@ -6,6 +6,7 @@ use wmall_client::{Client, ClientError};
 use wmall_proto::pool::{Bucket, BucketChange, BucketRules};
 use wmall_proto::{BucketName, ErrorCode, PoolName, Scheme};
 
+use super::lifecycle::{self, LifecycleCommand, MoveArgs};
 use crate::cmd::context::Context;
 use crate::cmd::parse::{
     Quota, parse_duration, parse_groups, parse_quota, parse_quota_bytes, parse_retention,
@@ -29,6 +30,11 @@ pub(crate) enum PoolCommand {
     },
     /// List the pools.
     Ls,
+    /// Remove an empty pool.
+    Rm {
+        /// Name of the pool.
+        name: PoolName,
+    },
 }
 
 #[derive(Debug, Subcommand)]
@@ -73,6 +79,13 @@ pub(crate) enum BucketCommand {
         /// Name of the bucket.
         name: BucketName,
     },
+    /// Re-encode objects into another pool, as a job. Names, CIDs, attributes and retention stay.
+    ///
+    /// Without --prefix and --older-than, later uploads go to the new pool too.
+    Move(MoveArgs),
+    /// Manage the rules that move or expire objects by age.
+    #[command(subcommand)]
+    Lifecycle(LifecycleCommand),
     /// Remove an empty bucket.
     Rm {
         /// Name of the bucket.
@@ -134,6 +147,13 @@ pub(crate) async fn pool(context: &Context, command: PoolCommand) -> Result<(), 
             context.confirm(format!("created pool {name} with scheme {scheme}"));
             Ok(())
         }
+        PoolCommand::Rm { name } => {
+            let store = context.connect().await?;
+            store.remove_pool(name.clone()).await?;
+            store.close().await;
+            context.confirm(format!("removed pool {name}"));
+            Ok(())
+        }
         PoolCommand::Ls => {
             let store = context.connect().await?;
             let pools = store.pools().await?;
@@ -178,6 +198,16 @@ pub(crate) async fn bucket(context: &Context, command: BucketCommand) -> Result<
         }
         BucketCommand::Rm { name, purge } => {
             store.remove_bucket(name, purge).await?;
+            store.close().await;
+            return Ok(());
+        }
+        BucketCommand::Move(args) => {
+            lifecycle::start_move(context, &store, args).await?;
+            store.close().await;
+            return Ok(());
+        }
+        BucketCommand::Lifecycle(command) => {
+            lifecycle::run(context, &store, command).await?;
             store.close().await;
             return Ok(());
         }

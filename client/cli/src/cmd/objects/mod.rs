@@ -2,8 +2,10 @@
 
 pub(crate) mod buckets;
 pub(crate) mod inspect;
+mod lifecycle;
 pub(crate) mod list;
 pub(crate) mod migrate;
+pub(crate) mod mirror;
 mod part_file;
 pub(crate) mod proof;
 pub(crate) mod remove;

@@ -1,0 +1,165 @@
+//! Compares whole nodes at ten million small objects with the same nodes at a tenth of that: commit rate, memory, time to
+//! serve after a reboot, and time to replace a metadata node. `WMALL_FILES=n` sets the larger number.
+
+use std::ops::Range;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result};
+use futures_util::{StreamExt, TryStreamExt, future, stream};
+use wmall_client::{Client, PutOptions, Source};
+use wmall_devnet::Devnet;
+use wmall_proto::rpc::Ack;
+
+use crate::report::Report;
+use crate::{env_or, median, memory};
+
+const BUCKET: &str = "blocks";
+const CLIENTS: usize = 2;
+
+struct Figures {
+    rate: f64,
+    metadata_mib: f64,
+    data_mib: f64,
+    after_stop: f64,
+    after_kill: f64,
+    replacement: f64,
+}
+
+fn object(number: u64) -> (PutOptions, Vec<u8>) {
+    let object = Some((BUCKET.parse().unwrap(), format!("{number:012}").parse().unwrap()));
+    (PutOptions { object, ..PutOptions::default() }, number.to_le_bytes().repeat(8))
+}
+
+async fn put(store: &Client, numbers: impl Iterator<Item = u64>) -> Result<()> {
+    Ok(store.put_many(stream::iter(numbers).map(object)).try_for_each(async |_| Ok(())).await?)
+}
+
+/// Returns the objects per second.
+async fn fill(devnet: &Devnet, numbers: Range<u64>) -> Result<f64> {
+    let started = Instant::now();
+    future::try_join_all(
+        (0..CLIENTS).map(async |lane| {
+            put(&devnet.connect().await?, numbers.clone().skip(lane).step_by(CLIENTS)).await
+        }),
+    )
+    .await?;
+    let rate = (numbers.end - numbers.start) as f64 / started.elapsed().as_secs_f64();
+    eprintln!("{} objects, {rate:.0}/s, memory {:?}", numbers.end, memory::of_nodes(devnet)?);
+    Ok(rate)
+}
+
+/// Restarts all nodes as after a reboot. Returns the seconds until a read, and a write to every data node, succeed.
+async fn reboot(devnet: &mut Devnet, is_clean: bool) -> Result<f64> {
+    let names = Vec::from_iter(devnet.nodes().into_iter().map(|node| node.entry.name.to_string()));
+    names.iter().rev().try_for_each(|name| if is_clean { devnet.stop(name) } else { devnet.kill(name) })?;
+    wmall_tests::reboot::mark_rebooted(&devnet.layout().root().join("nodes"));
+    evict(&devnet.layout().root().join("nodes"))?;
+    let started = Instant::now();
+    for name in &names {
+        devnet.start(name, false).await?;
+    }
+    let store = devnet.connect().await?;
+    let content = format!("{started:?}");
+    store.put(&mut content.as_bytes(), &PutOptions { ack: Ack::All, ..PutOptions::default() }).await?;
+    let (bucket, name) = object(1).0.object.context("no name")?;
+    store.read(&Source::Object(bucket, name), 64).await?;
+    Ok(started.elapsed().as_secs_f64())
+}
+
+/// Drops the files under `path` from the page cache.
+fn evict(path: &std::path::Path) -> Result<()> {
+    if path.is_dir() {
+        return path.read_dir()?.try_for_each(|entry| evict(&entry?.path()));
+    }
+    if path.is_file() {
+        let file = std::fs::File::open(path)?;
+        file.sync_data()?;
+        rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed)?;
+    }
+    Ok(())
+}
+
+/// Replaces a follower while a client writes up to 500 objects per second. Returns the seconds until it has caught up.
+async fn replace_member(devnet: &mut Devnet, first: u64) -> Result<f64> {
+    let store = devnet.connect().await?;
+    let follower =
+        store.status().await?.members.into_iter().find(|member| !member.leader).context("no follower")?;
+    store.remove_member(follower.id).await?;
+    devnet.kill(&follower.name)?;
+    let writing = tokio::spawn(async move {
+        for from in (first..).step_by(50) {
+            put(&store, from..from + 50).await?;
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+        anyhow::Ok(())
+    });
+    let started = Instant::now();
+    devnet.start(&follower.name, true).await?;
+    let node = devnet
+        .nodes()
+        .into_iter()
+        .find(|node| node.entry.name.as_str() == follower.name)
+        .context("no such node")?;
+    let target = devnet.connect().await?.status().await?.index;
+    let applied = || {
+        let metrics = wmall_tests::http_get(&node.entry.ops.to_string(), "/metrics").ok()?;
+        metrics.lines().find_map(|line| line.strip_prefix("wmall_raft_applied_index ")?.parse::<u64>().ok())
+    };
+    while applied() < Some(target) && !writing.is_finished() {
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    writing.abort();
+    writing.await.unwrap_or(Ok(())).map(|()| started.elapsed().as_secs_f64())
+}
+
+async fn measure(devnet: &mut Devnet, Range { start, end }: Range<u64>) -> Result<Figures> {
+    let mut rate = 0.0;
+    for from in (start..end).step_by(end as usize / 10) {
+        rate = fill(devnet, from..from + end / 10).await?;
+    }
+    let (metadata, data) = memory::of_nodes(devnet)?;
+    let mut times = [Vec::new(), Vec::new()];
+    for round in 0..6 {
+        let from = (end << 8) + round * 10_000;
+        fill(devnet, from..from + 5000).await?;
+        times[round as usize % 2].push(reboot(devnet, round % 2 == 1).await?);
+    }
+    eprintln!("reboots: {times:.1?}");
+    let [after_kill, after_stop] = times.map(median);
+    let replacement = replace_member(devnet, end << 9).await?;
+    eprintln!("replacement: {replacement:.1} s");
+    let metadata = metadata.max(memory::of_nodes(devnet)?.0);
+    Ok(Figures {
+        rate,
+        metadata_mib: (metadata >> 20) as f64,
+        data_mib: (data >> 20) as f64,
+        after_stop,
+        after_kill,
+        replacement,
+    })
+}
+
+pub(crate) async fn run(devnet: &mut Devnet, report: &mut Report) -> Result<()> {
+    let count = env_or("WMALL_FILES", 10_000_000) / 100 * 100;
+    devnet.connect().await?.create_bucket(BUCKET.parse()?, None, Default::default()).await?;
+    let small = measure(devnet, 0..count / 10).await?;
+    let large = measure(devnet, count / 10..count).await?;
+    report.share(
+        &format!("commit rate, last tenth of {count}"),
+        format!("{:.0}/s", large.rate),
+        format!("{:.0}/s", small.rate),
+        large.rate / small.rate,
+        0.7,
+    );
+    for (what, small, large, most) in [
+        ("seconds to serve after a clean reboot", small.after_stop, large.after_stop, 2.0),
+        ("seconds to serve after a crash and reboot", small.after_kill, large.after_kill, 2.0),
+        ("MiB of a metadata node", small.metadata_mib, large.metadata_mib, 2.0),
+        ("MiB of a data node", small.data_mib, large.data_mib, 2.0),
+        ("seconds to replace a metadata node", small.replacement, large.replacement, 12.0),
+    ] {
+        report.at_most(&format!("{what}: {large:.1} against {small:.1}"), large / small, most, "×");
+    }
+    report.at_most("memory of any node", large.metadata_mib.max(large.data_mib), 1024.0, "MiB");
+    Ok(())
+}

@@ -1,0 +1,171 @@
+//! `wmall mirror`: copies a bucket to or from another cluster or an S3 service.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use wmall_mirror::{ChainExtent, Mirror, MirrorOptions, MirrorSummary, Side, limit_to_complete_blocks};
+use wmall_proto::{BucketName, PoolName, RpcError};
+
+use crate::cmd::context::Context;
+use crate::cmd::parse::{parse_bucket, parse_duration};
+use crate::exit::{Failure, Outcome};
+use crate::output::{bytes, printable};
+
+const MIN_INTERVAL: Duration = Duration::from_secs(1);
+const DEFAULT_MAX_LAG: Duration = Duration::from_secs(3600);
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct MirrorArgs {
+    /// BUCKET or BUCKET/PREFIX in a cluster, or s3://BUCKET/PREFIX on the service of the AWS_* variables.
+    #[arg(required_unless_present = "forget")]
+    source: Option<String>,
+    /// Like SOURCE. A missing bucket of a cluster is created, with the source's retention.
+    #[arg(required_unless_present = "forget")]
+    dest: Option<String>,
+    /// Client configuration of the source's cluster. [default: that of --config]
+    #[arg(long, value_name = "FILE")]
+    source_config: Option<PathBuf>,
+    /// Client configuration of the destination's cluster. [default: that of --config]
+    #[arg(long, value_name = "FILE")]
+    dest_config: Option<PathBuf>,
+    /// Pool of the bucket that is created. [default: the oldest pool]
+    #[arg(long)]
+    pool: Option<PoolName>,
+    /// Keep running, and copy changes after each interval.
+    #[arg(long, conflicts_with_all = ["dry_run", "verify"])]
+    watch: bool,
+    /// Time between two passes of --watch.
+    #[arg(long, value_parser = parse_duration, default_value = "1m", value_name = "TIME", requires = "watch")]
+    interval: Duration,
+    /// Make `wmall health` warn if the last complete pass began longer ago. [default with --watch: 1h, or 3 intervals]
+    #[arg(long, value_parser = parse_duration, value_name = "TIME")]
+    max_lag: Option<Duration>,
+    /// Remove the objects that the source lacks.
+    #[arg(long)]
+    delete: bool,
+    /// Remove nothing if more objects than this would be removed in one pass.
+    #[arg(long, default_value_t = 100, value_name = "N", requires = "delete")]
+    max_delete: usize,
+    /// Also read the existing copies, and replace those whose content is wrong.
+    #[arg(long)]
+    verify: bool,
+    /// Count what would be copied and removed, and change nothing.
+    #[arg(long)]
+    dry_run: bool,
+    /// Restore a chain's archive up to its last complete block. SOURCE is the copy of its permanent bucket, and this is the
+    /// copy of its `-short` bucket.
+    #[arg(long, value_name = "SHORT", conflicts_with_all = ["watch", "delete", "max_lag"])]
+    restore_chain: Option<String>,
+    /// Stop monitoring this bucket's mirrors. Those that still run report again at their next pass.
+    #[arg(long, value_parser = parse_bucket, value_name = "BUCKET", conflicts_with_all = ["source", "dry_run"])]
+    forget: Option<BucketName>,
+}
+
+async fn side(context: &Context, place: &str, config: Option<PathBuf>) -> Outcome<Side> {
+    let on_s3 = place.strip_prefix("s3://");
+    let place = on_s3.unwrap_or(place);
+    let (bucket, prefix) = place.split_once('/').unwrap_or((place, ""));
+    let client = match (on_s3, config) {
+        (Some(_), None) => return Ok(Side::s3(bucket, prefix)?),
+        (Some(_), Some(_)) => {
+            return Err(Failure::usage(format!("s3://{place} takes no client configuration"))
+                .hint("name a cluster's bucket without s3://"));
+        }
+        (None, Some(file)) => context.with_config(file).connect().await?,
+        (None, None) => context.connect().await?,
+    };
+    Ok(Side::cluster(client, parse_bucket(bucket).map_err(Failure::usage)?, prefix).await?)
+}
+
+fn cache_directory() -> Option<PathBuf> {
+    let variable = |name| std::env::var_os(name).map(PathBuf::from);
+    let of_user = || {
+        Some(variable("XDG_CACHE_HOME").or(variable("HOME").map(|home| home.join(".cache")))?.join("wmall"))
+    };
+    variable("CACHE_DIRECTORY").or_else(of_user)
+}
+
+pub(crate) async fn run(context: &Context, args: MirrorArgs) -> Outcome {
+    if let Some(bucket) = args.forget {
+        return forget(context, bucket).await;
+    }
+    let mut options = MirrorOptions::default();
+    options.max_delete = args.delete.then_some(args.max_delete);
+    options.verify = args.verify;
+    options.dry_run = args.dry_run;
+    options.pool = args.pool;
+    options.max_lag =
+        args.max_lag.or(args.watch.then(|| DEFAULT_MAX_LAG.max(args.interval.saturating_mul(3))));
+    options.cache = cache_directory();
+    let open = async |source: &str, suffix: &str| -> Outcome<Mirror> {
+        let source = side(context, source, args.source_config.clone()).await?;
+        let destination =
+            format!("{}{suffix}", args.dest.as_deref().unwrap_or_default().trim_end_matches('/'));
+        Ok(Mirror::new(
+            source,
+            side(context, &destination, args.dest_config.clone()).await?,
+            options.clone(),
+        )?)
+    };
+    let mirror = open(args.source.as_deref().unwrap_or_default(), "").await?;
+    if let Some(short) = &args.restore_chain {
+        return restore_chain(context, [mirror, open(short, "-short").await?], args.dry_run).await;
+    }
+    // A mistake in the arguments ends --watch too.
+    let mut shown = show(context, &mirror.pass().await?, args.dry_run);
+    if !args.watch {
+        return shown;
+    }
+    loop {
+        if let Err(failure) = shown {
+            let _ = failure.report(context.format);
+        }
+        tokio::time::sleep(args.interval.max(MIN_INTERVAL)).await;
+        shown = match mirror.pass().await {
+            Ok(summary) if summary.copied + summary.removed + summary.failed == 0 => Ok(()),
+            Ok(summary) => show(context, &summary, false),
+            Err(error) => Err(error.into()),
+        };
+    }
+}
+
+async fn restore_chain(context: &Context, mut mirrors: [Mirror; 2], is_dry_run: bool) -> Outcome {
+    let ChainExtent { complete, highest, .. } = limit_to_complete_blocks(&mut mirrors).await?;
+    context.confirm(format!("the copy is complete up to block {complete}"));
+    if highest > complete {
+        eprintln!("warning: the chain had reached block {highest}; the blocks after {complete} are left out");
+    }
+    let mut summary = mirrors[0].pass().await?;
+    summary += mirrors[1].pass().await?;
+    show(context, &summary, is_dry_run)
+}
+
+fn show(context: &Context, summary: &MirrorSummary, is_dry_run: bool) -> Outcome {
+    context.format.print(summary, |MirrorSummary { copied, unchanged, removed, skipped, failed, failures, .. }| {
+let failures = String::from_iter(failures.iter().map(|failure| printable(&format!("{}: {}", failure.name, failure.reason)) + "\n"));
+let note = if is_dry_run { "dry run: " } else { "" };
+format!("{failures}{note}{copied} copied ({}), {unchanged} unchanged, {removed} removed, {skipped} skipped, {failed} failed", bytes(summary.bytes))
+})?;
+    match summary.failed {
+        0 => Ok(()),
+        failed => Err(Failure::check("incomplete", format!("{failed} object(s) failed"))
+            .hint("the next pass tries them again")),
+    }
+}
+
+async fn forget(context: &Context, bucket: BucketName) -> Outcome {
+    let store = context.connect().await?;
+    let mut mirrors = store.upkeep().await?.mirrors;
+    mirrors.retain(|mirror| mirror.bucket == bucket);
+    if mirrors.is_empty() {
+        return Err(RpcError::not_found(format!("monitored mirror of bucket {bucket}"))
+            .hint("`wmall health` names the mirrors that are behind")
+            .into());
+    }
+    for mirror in mirrors {
+        store.report_mirror(mirror.bucket, mirror.name.clone(), None).await?;
+        context.confirm(format!("forgot the mirror {}", mirror.name));
+    }
+    store.close().await;
+    Ok(())
+}

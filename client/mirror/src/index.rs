@@ -1,0 +1,47 @@
+//! Remembers which listed versions are known to match, so that a pass need not look up every object. It takes 32 bytes
+//! per object. Losing it only costs those lookups, so its errors are ignored.
+
+use std::path::Path;
+
+use wmall_kv::{Changes, Store};
+use wmall_runtime::FolderLock;
+use wmall_runtime::view::{Buffered, OnDisk, SledStore};
+
+use crate::object::Listed;
+
+pub(crate) struct Index {
+    store: Buffered<SledStore>,
+    _lock: FolderLock,
+}
+
+fn digest(text: &str) -> Vec<u8> {
+    [b"o", &blake3::hash(text.as_bytes()).as_bytes()[..15]].concat()
+}
+
+fn versions(source: &Listed, copy: &str) -> Vec<u8> {
+    digest(&format!("{}\n{copy}", source.version))
+}
+
+impl Index {
+    /// Opens the index of the mirror `name`, unless the cache cannot be written or another process uses the index.
+    pub(crate) fn open(cache: &Path, name: &str) -> Option<Self> {
+        let directory = cache.join(format!("mirror-{:.16}", blake3::hash(name.as_bytes()).to_hex()));
+        std::fs::create_dir_all(&directory).ok()?;
+        let lock = FolderLock::acquire(&directory).ok()?;
+        let path = directory.join("index");
+        let store = SledStore::open_trusted(&path).or_else(|| SledStore::create_anew(&path).ok())?;
+        Some(Self { store: Buffered::new(store), _lock: lock })
+    }
+
+    pub(crate) fn matches(&self, source: &Listed, copy: &str) -> bool {
+        self.store.get(&digest(&source.name)).ok().flatten() == Some(versions(source, copy))
+    }
+
+    pub(crate) fn add(&self, source: &Listed, copy: &str) {
+        let _ = self.store.apply_owned(Changes::from([(digest(&source.name), Some(versions(source, copy)))]));
+    }
+
+    pub(crate) fn flush(&self) {
+        self.store.flush();
+    }
+}

@@ -1,0 +1,88 @@
+//! Moves between pools, lifecycle rules and the reports of mirrors. They require feature level 7, and can fail with the
+//! [common errors](Client#errors).
+
+use wmall_proto::health::{MirrorReport, Upkeep};
+use wmall_proto::lifecycle::{Cursor, LifecycleRule, MovePlan, MoveRequest};
+use wmall_proto::rpc::{MetadataRequest, Query, QueryReply, Response, UpkeepCommand, UserCommand};
+use wmall_proto::{BucketName, ErrorCode, PoolName};
+
+use crate::error::ClientError;
+use crate::store::{Client, unexpected};
+
+impl Client {
+    /// Returns `None` if the metadata nodes run a release that cannot decode the query.
+    pub(crate) async fn read_if_known(&self, query: Query) -> Result<Option<QueryReply>, ClientError> {
+        match self.inner.read(query).await {
+            Err(error) if error.code == ErrorCode::BadRequest => Ok(None),
+            reply => Ok(Some(reply?)),
+        }
+    }
+
+    /// Returns the moves and the mirrors. A cluster of an earlier release has none.
+    pub async fn upkeep(&self) -> Result<Upkeep, ClientError> {
+        match self.read_if_known(Query::Upkeep).await? {
+            Some(QueryReply::Upkeep(upkeep)) => Ok(upkeep),
+            Some(_) => Err(unexpected().into()),
+            None => Ok(Upkeep::default()),
+        }
+    }
+
+    /// Returns what a move would do. This scans the selected objects.
+    pub async fn plan_move(&self, request: &MoveRequest) -> Result<MovePlan, ClientError> {
+        let mut plan = MovePlan::default();
+        let mut next = Some(Cursor::default());
+        while let Some(cursor) = next {
+            let QueryReply::MovePlan(page, after) =
+                self.inner.read(Query::MovePlan(request.clone(), cursor)).await?
+            else {
+                return Err(unexpected().into());
+            };
+            plan += page;
+            next = after;
+        }
+        Ok(plan)
+    }
+
+    /// Starts a job that moves objects to another pool, and returns its number for [`Client::job`].
+    pub async fn start_move(&self, request: MoveRequest) -> Result<u64, ClientError> {
+        let plan = self.plan_move(&request).await?;
+        let command = UserCommand::Upkeep(UpkeepCommand::StartMove(request, plan));
+        match self.inner.command(|request| MetadataRequest::Administer { request, command }).await? {
+            Response::Job(number) => Ok(number),
+            _ => Err(unexpected().into()),
+        }
+    }
+
+    /// Returns a bucket's lifecycle rules.
+    pub async fn lifecycle(&self, bucket: BucketName) -> Result<Vec<LifecycleRule>, ClientError> {
+        match self.inner.read(Query::Lifecycle(bucket)).await? {
+            QueryReply::Lifecycle(rules) => Ok(rules),
+            _ => Err(unexpected().into()),
+        }
+    }
+
+    /// Adds a lifecycle rule, or replaces the one with the same id.
+    pub async fn set_rule(&self, bucket: BucketName, rule: LifecycleRule) -> Result<(), ClientError> {
+        self.administer(UserCommand::Upkeep(UpkeepCommand::SetRule(bucket, rule))).await
+    }
+
+    /// Removes a lifecycle rule.
+    pub async fn remove_rule(&self, bucket: BucketName, id: String) -> Result<(), ClientError> {
+        self.administer(UserCommand::Upkeep(UpkeepCommand::RemoveRule(bucket, id))).await
+    }
+
+    /// Removes a pool. Fails with `NotEmpty` while it has chunks, or a bucket, a rule or a job names it.
+    pub async fn remove_pool(&self, name: PoolName) -> Result<(), ClientError> {
+        self.administer(UserCommand::Upkeep(UpkeepCommand::RemovePool(name))).await
+    }
+
+    /// Reports the progress of a bucket's mirror or, with `None`, that it is retired.
+    pub async fn report_mirror(
+        &self,
+        bucket: BucketName,
+        name: String,
+        report: Option<MirrorReport>,
+    ) -> Result<(), ClientError> {
+        self.administer(UserCommand::Upkeep(UpkeepCommand::ReportMirror(bucket, name, report))).await
+    }
+}

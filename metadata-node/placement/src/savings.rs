@@ -1,0 +1,78 @@
+//! The disk space that lifecycle rules will free, for the capacity forecast.
+
+use std::collections::BTreeMap;
+
+pub(crate) const DAY: u64 = 86_400_000;
+/// How far ahead a forecast reaches, in days.
+pub(crate) const HORIZON_DAYS: u64 = 100 * 365;
+/// Objects of up to this age show how fast the rules get new work, in milliseconds.
+pub(crate) const RECENT: u64 = 30 * DAY;
+
+/// The bytes that lifecycle rules will free. A move to a more redundant pool counts as negative.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Savings {
+    /// Of the stored objects, by days from now.
+    stored: BTreeMap<u64, i64>,
+    /// Of the recent objects, by the age in days at which a rule acts. Future objects are assumed to be like them.
+    recent: BTreeMap<u64, i64>,
+}
+
+impl Savings {
+    /// Records that an object of `age_ms` frees `bytes` at the age `due_ms`.
+    pub fn add(&mut self, age_ms: u64, due_ms: u64, bytes: i64) {
+        if age_ms < due_ms && due_ms / DAY < HORIZON_DAYS {
+            *self.stored.entry((due_ms - age_ms).div_ceil(DAY)).or_default() += bytes;
+        }
+        if age_ms < RECENT {
+            *self.recent.entry(due_ms.div_ceil(DAY)).or_default() += bytes;
+        }
+    }
+
+    /// Adds the savings of other objects.
+    pub fn merge(&mut self, other: &Self) {
+        for (own, other) in [(&mut self.stored, &other.stored), (&mut self.recent, &other.recent)] {
+            other.iter().for_each(|(day, bytes)| *own.entry(*day).or_default() += bytes);
+        }
+    }
+
+    /// Yields the growth on each coming day, if uploads add `per_day` bytes and the recent objects arrived in `span_ms`.
+    pub(crate) fn daily_growth(&self, per_day: f64, span_ms: u64) -> impl Iterator<Item = f64> {
+        let days = span_ms.clamp(1, RECENT) as f64 / DAY as f64;
+        (0..HORIZON_DAYS).scan(0.0, move |of_future, day| {
+            let on_day = |bytes: &BTreeMap<u64, i64>| bytes.get(&day).map_or(0.0, |bytes| *bytes as f64);
+            *of_future += on_day(&self.recent) / days;
+            Some(per_day - of_future.min(per_day.max(0.0)) - on_day(&self.stored))
+        })
+    }
+
+    /// Returns the milliseconds until the usage has grown by `bytes`, if that is within the horizon.
+    pub(crate) fn time_to_grow(&self, mut bytes: f64, per_day: f64, span_ms: u64) -> Option<u64> {
+        for (day, growth) in self.daily_growth(per_day, span_ms).enumerate() {
+            if growth > 0.0 && growth >= bytes {
+                return Some(((day as f64 + bytes / growth) * DAY as f64) as u64);
+            }
+            bytes -= growth;
+        }
+        None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the days until 1,000 bytes a day, for 30 days so far, have added `bytes` more.
+    fn days(bytes: f64, due_days: u64, saved: i64) -> Option<u64> {
+        let mut savings = Savings::default();
+        (0..30).for_each(|age| savings.add(age * DAY + DAY / 2, due_days * DAY, saved));
+        savings.time_to_grow(bytes, 1000.0, RECENT).map(|ms| ms / DAY)
+    }
+
+    #[test]
+    fn a_rule_slows_growth_only_from_its_age_on() {
+        assert_eq!(days(100_000.0, 90, 0), Some(100));
+        assert_eq!(days(50_000.0, 90, 1000), Some(50));
+        assert_eq!(days(100_000.0, 90, 500), Some(140));
+        assert_eq!(days(100_000.0, 90, 1000), None);
+    }
+}

@@ -1,0 +1,250 @@
+//! Runs the jobs that move objects between pools, and the lifecycle rules, while this member is the leader.
+//!
+//! Each bucket has a task that moves and one that expires. A task is aborted when its job is paused or its rules change.
+//! A job comes before the rules that move.
+//! An aborted task leaves only uncommitted pieces, so a new leader simply continues from the job's saved position.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use futures_util::{StreamExt, stream};
+use tokio_util::task::AbortOnDropHandle;
+use wmall_kv::StoreError;
+use wmall_placement::Savings;
+use wmall_proto::attributes::Purpose;
+use wmall_proto::job::JobState;
+use wmall_proto::lifecycle::{Cursor, LifecycleRule, MoveRequest, Selection};
+use wmall_proto::{BucketName, RpcError};
+use wmall_state::command::Command;
+use wmall_state::{DuePage, State};
+
+use super::clock::ClusterClock;
+use super::propose::Proposer;
+use super::reencode::{Pace, Reencoder};
+use crate::types::Raft;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// Files of one bucket that move at the same time.
+const CONCURRENT: usize = 64;
+/// Delay after a failure.
+const RETRY: Duration = Duration::from_secs(5);
+/// Clients use a bucket's previous pool for up to this many milliseconds after the bucket has moved.
+const SETTLE_MS: u64 = 2_500;
+/// The longest wait between two passes of the rules, unless a pass takes more than a tenth of that.
+const MAX_INTERVAL_MS: u64 = 3_600_000;
+
+#[derive(Default)]
+struct Report {
+    stalled: Option<String>,
+    savings: Savings,
+}
+
+/// What the leader's tasks have found out about each bucket.
+#[derive(Default)]
+pub(crate) struct MoverReports(Mutex<BTreeMap<Task, Report>>);
+
+impl MoverReports {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<Task, Report>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn stalled(&self) -> Vec<(BucketName, String)> {
+        self.lock()
+            .iter()
+            .filter_map(|(task, report)| Some((task.bucket.clone(), report.stalled.clone()?)))
+            .collect()
+    }
+
+    pub(crate) fn savings(&self) -> Savings {
+        let mut all = Savings::default();
+        let reports = self.lock();
+        // Both tasks of a bucket count all its rules.
+        let by_bucket =
+            BTreeMap::from_iter(reports.iter().map(|(task, report)| (&task.bucket, &report.savings)));
+        by_bucket.values().for_each(|savings| all.merge(savings));
+        all
+    }
+
+    fn stall(&self, task: &Task, why: String) {
+        tracing::warn!(name: "move_stalled", bucket = %task.bucket, why, "a move or a lifecycle rule cannot finish; retrying");
+        self.lock().entry(task.clone()).or_default().stalled = Some(why);
+    }
+}
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Task {
+    bucket: BucketName,
+    expires: bool,
+}
+
+#[derive(Clone, PartialEq)]
+enum Work {
+    Job { number: u64, request: MoveRequest, created_ms: u64 },
+    Rules(Vec<LifecycleRule>),
+}
+
+/// The result of a pass over a bucket, from best to worst.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Pass {
+    NothingDue,
+    Moved,
+    Failed,
+}
+
+pub(crate) struct Mover {
+    pub(crate) raft: Raft,
+    pub(crate) state: Arc<State>,
+    pub(crate) proposer: Proposer,
+    pub(crate) clock: Arc<ClusterClock>,
+    pub(crate) reports: Arc<MoverReports>,
+    pub(crate) reencoder: Reencoder,
+}
+
+impl Mover {
+    /// Runs until aborted.
+    pub(crate) async fn run(self) {
+        let this = Arc::new(self);
+        let mut running = BTreeMap::<Task, (Work, AbortOnDropHandle<()>)>::new();
+        loop {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            // An unreadable state database stops the process.
+            let wanted = this.wanted().unwrap_or_default();
+            running.retain(|task, (work, _)| wanted.get(task).is_some_and(|(next, _)| next == work));
+            this.reports.lock().retain(|task, _| running.contains_key(task));
+            for (task, (work, cursor)) in wanted {
+                running.entry(task.clone()).or_insert_with(|| {
+                    (
+                        work.clone(),
+                        AbortOnDropHandle::new(tokio::spawn(this.clone().work(task, work, cursor))),
+                    )
+                });
+            }
+        }
+    }
+
+    fn wanted(&self) -> Result<BTreeMap<Task, (Work, Cursor)>, StoreError> {
+        let mut all = BTreeMap::new();
+        if !crate::raft::is_leader(&self.raft) || self.clock.is_pending() || self.state.is_indexing()? {
+            return Ok(all);
+        }
+        for (bucket, rules) in self.state.lifecycles()? {
+            for rule in &rules {
+                let task = Task { bucket: bucket.clone(), expires: rule.destination().is_none() };
+                all.entry(task).or_insert_with(|| (Work::Rules(rules.clone()), Cursor::default()));
+            }
+        }
+        for stored in
+            self.state.move_jobs()?.into_iter().filter(|stored| stored.job.state == JobState::Running)
+        {
+            let bucket = stored.request.bucket.clone();
+            let work = Work::Job {
+                number: stored.job.number,
+                request: stored.request,
+                created_ms: stored.job.created_ms,
+            };
+            all.insert(Task { bucket, expires: false }, (work, stored.cursor));
+        }
+        Ok(all)
+    }
+
+    async fn work(self: Arc<Self>, task: Task, work: Work, mut cursor: Cursor) {
+        loop {
+            let wait = self.round(&task, &work, &mut cursor).await.unwrap_or_else(|error| {
+                self.reports.stall(&task, error.reason);
+                RETRY
+            });
+            tokio::time::sleep(wait).await;
+        }
+    }
+
+    /// Makes one pass, and returns the time until the next one. A job ends when a whole pass finds nothing to move.
+    async fn round(&self, task: &Task, work: &Work, cursor: &mut Cursor) -> Result<Duration, RpcError> {
+        let is_whole = *cursor == Cursor::default();
+        let started_ms = self.clock.now_ms();
+        let mut scanning = Duration::ZERO;
+        let pass = self.pass(task, work, cursor, &mut scanning).await?;
+        let wait = match work {
+            _ if pass == Pass::Failed => RETRY,
+            Work::Rules(rules) => Duration::from_millis(
+                rules
+                    .iter()
+                    .map(|rule| rule.objects.older_than_ms / 10)
+                    .fold(MAX_INTERVAL_MS, u64::min)
+                    .max(1000),
+            ),
+            Work::Job { .. } if pass == Pass::Moved || !is_whole => return Ok(Duration::ZERO),
+            Work::Job { number, request, created_ms } => {
+                if request.objects != Selection::default() || started_ms >= created_ms + SETTLE_MS {
+                    self.proposer.propose(None, Command::AdvanceMove(*number, None)).await?;
+                }
+                return Ok(POLL_INTERVAL);
+            }
+        };
+        Ok(wait.max(10 * scanning))
+    }
+
+    async fn pass(
+        &self,
+        task: &Task,
+        work: &Work,
+        cursor: &mut Cursor,
+        scanning: &mut Duration,
+    ) -> Result<Pass, RpcError> {
+        let job = if let Work::Job { number, .. } = work { Some(*number) } else { None };
+        let pace = Pace::default();
+        let mut pass = Pass::NothingDue;
+        let mut savings = Savings::default();
+        loop {
+            let started = Instant::now();
+            let mut page = self.scan(task.bucket.clone(), work.clone(), cursor.clone()).await?;
+            *scanning += started.elapsed();
+            savings.merge(&page.savings);
+            if task.expires {
+                page.moves.clear()
+            } else {
+                page.expired.clear()
+            }
+            if !page.expired.is_empty() {
+                self.proposer
+                    .propose(None, Command::ExpireObjects(task.bucket.clone(), page.expired))
+                    .await?;
+            }
+            let has_moves = !page.moves.is_empty();
+            let purpose = Purpose::Move { bucket: page.bucket, job };
+            let moving = Vec::from_iter(
+                page.moves.iter().map(|(file, due)| self.reencoder.run(*file, due, purpose, &pace)),
+            );
+            let mut moving = stream::iter(moving).buffer_unordered(CONCURRENT);
+            while let Some(moved) = moving.next().await {
+                if let Err(why) = &moved
+                    && pass != Pass::Failed
+                {
+                    self.reports.stall(task, why.clone());
+                }
+                pass = pass.max(if moved.is_ok() { Pass::Moved } else { Pass::Failed });
+            }
+            *cursor = page.next.unwrap_or_default();
+            if let Some(number) = job.filter(|_| has_moves) {
+                self.proposer.propose(None, Command::AdvanceMove(number, Some(cursor.clone()))).await?;
+            }
+            if *cursor == Cursor::default() {
+                break;
+            }
+        }
+        if pass != Pass::Failed {
+            self.reports.lock().insert(task.clone(), Report { stalled: None, savings });
+        }
+        Ok(pass)
+    }
+
+    async fn scan(&self, bucket: BucketName, work: Work, cursor: Cursor) -> Result<DuePage, RpcError> {
+        let state = self.state.clone();
+        let now_ms = self.clock.now_ms();
+        let scanning = tokio::task::spawn_blocking(move || match work {
+            Work::Job { request, created_ms, .. } => state.due_by_request(&request, created_ms, &cursor),
+            Work::Rules(_) => state.due_by_rules(&bucket, now_ms, &cursor),
+        });
+        scanning.await.map_err(RpcError::internal)?.map_err(RpcError::internal)
+    }
+}

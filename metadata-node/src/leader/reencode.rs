@@ -1,0 +1,181 @@
+//! Copies a stored file into another pool, as a client with this member's identity.
+//!
+//! Each chunk is verified as it is read. The commit needs a signed receipt for every piece, and the same file id.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::{Mutex, Semaphore};
+use tokio::time::Instant;
+use wmall_client_store::{Client, ClientConfig, ClientError, PutOptions, Source};
+use wmall_proto::FileId;
+use wmall_proto::attributes::{Attributes, Purpose};
+use wmall_proto::capacity::CapacityLevel;
+use wmall_proto::rpc::Ack;
+use wmall_state::{DueMove, State};
+
+use super::liveness::Liveness;
+
+/// A larger file counts as this many bytes, which is about what it has in flight.
+const LARGE_BYTES: u32 = 32 << 20;
+/// Bytes of files that all jobs move at the same time, and likewise all rules.
+const WINDOW_BYTES: usize = 3 * LARGE_BYTES as usize;
+/// A client is replaced after this long, so that it has the member's current certificate.
+const CLIENT_LIFETIME: Duration = Duration::from_secs(60);
+
+/// Limits the rate of one bucket's moves.
+pub(super) struct Pace {
+    /// The time until which bytes have been admitted.
+    until: Mutex<Option<Instant>>,
+    /// The bucket's share of the window while its rate is limited, so that it leaves room for others.
+    share: Semaphore,
+}
+
+impl Default for Pace {
+    fn default() -> Self {
+        Self { until: Mutex::default(), share: Semaphore::new(LARGE_BYTES as usize) }
+    }
+}
+
+impl Pace {
+    async fn admit(&self, bytes: usize, per_second: u64) {
+        const CREDIT: Duration = Duration::from_millis(200);
+        let mut until = self.until.lock().await;
+        let now = Instant::now();
+        let next = until.map_or(now, |until| until.max(now - CREDIT))
+            + Duration::from_secs_f64(bytes as f64 / per_second as f64);
+        *until = Some(next);
+        drop(until);
+        tokio::time::sleep_until(next).await;
+    }
+}
+
+pub(crate) struct Reencoder {
+    state: Arc<State>,
+    identity_dir: PathBuf,
+    liveness: Arc<Liveness>,
+    upload_grace_ms: u64,
+    of_jobs: Semaphore,
+    of_rules: Semaphore,
+    client: Mutex<Option<(Instant, Client)>>,
+}
+
+impl Reencoder {
+    pub(crate) fn new(
+        state: Arc<State>,
+        liveness: Arc<Liveness>,
+        identity_dir: PathBuf,
+        upload_grace_ms: u64,
+    ) -> Self {
+        Self {
+            state,
+            liveness,
+            identity_dir,
+            upload_grace_ms,
+            of_jobs: Semaphore::new(WINDOW_BYTES),
+            of_rules: Semaphore::new(WINDOW_BYTES),
+            client: Mutex::default(),
+        }
+    }
+
+    async fn client(&self) -> Result<Client, ClientError> {
+        let mut cached = self.client.lock().await;
+        if let Some((opened, client)) = &*cached
+            && opened.elapsed() < CLIENT_LIFETIME
+        {
+            return Ok(client.clone());
+        }
+        let client = Client::connect(&ClientConfig::new(
+            self.identity_dir.clone(),
+            self.state.topology().members.clone(),
+        ))
+        .await?;
+        *cached = Some((Instant::now(), client.clone()));
+        Ok(client)
+    }
+
+    /// Rejects a move that cannot finish now, before it takes any space.
+    fn check(&self, due: &DueMove) -> Result<(), String> {
+        let (_, counters) = self.state.counters();
+        if counters.deletion_held {
+            return Err("moves wait until deletion is allowed after the restore".into());
+        }
+        // Each move takes space until its old pieces are deleted, so a nearly full cluster moves in small steps.
+        let stored: u64 = counters.pools.values().map(|pool| pool.bytes).sum();
+        if counters.level >= CapacityLevel::Danger
+            && (due.plan.needed_bytes > due.plan.released_bytes || counters.condemned.bytes > stored / 100)
+        {
+            return Err("the cluster is nearly full, so moves wait for space".into());
+        }
+
+        if due.to.bytes_per_second.is_some_and(|rate| due.plan.bytes / rate > self.upload_grace_ms / 1000) {
+            return Err(format!("at this rate, {} would take longer than `upload_grace`", due.name));
+        }
+        let topology = self.state.topology();
+        let rows = topology
+            .pools
+            .values()
+            .filter(|table| table.pool.name == due.to.pool)
+            .flat_map(|table| &table.rows);
+        let silent = self.liveness.silent(&topology, std::time::Instant::now());
+        match silent
+            .into_iter()
+            .find(|disk| rows.clone().any(|row| row.slots.contains(disk)))
+            .and_then(|disk| topology.node_of(disk))
+        {
+            Some(node) => {
+                Err(format!("pool {} needs a disk of {}, which is unavailable", due.to.pool, node.name))
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Moves a file. The error is a message for the operator.
+    pub(super) async fn run(
+        &self,
+        file: FileId,
+        due: &DueMove,
+        purpose: Purpose,
+        pace: &Pace,
+    ) -> Result<(), String> {
+        let bytes = due.plan.bytes.clamp(256 << 10, LARGE_BYTES.into()) as u32;
+        let _share = pace.share.acquire_many(due.to.bytes_per_second.map_or(0, |_| bytes)).await;
+        let window =
+            if matches!(purpose, Purpose::Move { job: None, .. }) { &self.of_rules } else { &self.of_jobs };
+        let _room = window.acquire_many(bytes).await;
+        self.check(due)?;
+        match Box::pin(self.copy(file, due, purpose, pace)).await {
+            // The file was deleted meanwhile.
+            Err(_) if self.state.pools_of(&file).is_ok_and(|pools| pools.is_empty()) => Ok(()),
+            copied => {
+                copied.map_err(|error| format!("cannot move {} to pool {}: {error}", due.name, due.to.pool))
+            }
+        }
+    }
+
+    async fn copy(
+        &self,
+        file: FileId,
+        due: &DueMove,
+        purpose: Purpose,
+        pace: &Pace,
+    ) -> Result<(), ClientError> {
+        let client = self.client().await?;
+        let mut download = client.get(&Source::File(file), None).await?;
+        let options = PutOptions {
+            chunk_size: Some(download.manifest().chunk_size()),
+            ack: Ack::All,
+            pool: Some(due.to.pool.clone()),
+            ..PutOptions::default()
+        };
+        let mut writer = client.raw_writer(options, Some(file)).await?;
+        while let Some(bytes) = download.next().await? {
+            if let Some(rate) = due.to.bytes_per_second {
+                pace.admit(bytes.len(), rate).await;
+            }
+            writer.write(&bytes).await?;
+        }
+        writer.finish(purpose, Attributes::default()).await.map(drop)
+    }
+}

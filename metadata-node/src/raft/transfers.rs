@@ -1,0 +1,61 @@
+//! Tracks snapshot transfers: the members for which the leader keeps its log, and this member's own installation.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+/// A member that has made no progress for this long no longer holds the log.
+const IDLE: Duration = Duration::from_secs(60);
+/// Time after a part of a snapshot within which the leader's next message is expected.
+const RECEIVING: Duration = Duration::from_secs(3);
+
+#[derive(Default)]
+pub(crate) struct Transfers {
+    /// By member: the log index that it has or is receiving, and when it last made progress.
+    sent: Mutex<BTreeMap<u64, (u64, Instant)>>,
+    received: Mutex<Option<Instant>>,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Transfers {
+    pub(super) fn record_sending(&self, member: u64, index: u64) {
+        lock(&self.sent).insert(member, (index, Instant::now()));
+    }
+
+    /// Returns the index after which the log is still needed. `matched` returns a member's last replicated entry. A member
+    /// is forgotten once it reaches `caught_up`.
+    pub(super) fn held(&self, caught_up: u64, matched: impl Fn(u64) -> u64) -> Option<u64> {
+        let mut sent = lock(&self.sent);
+        sent.retain(|member, (index, at)| {
+            if matched(*member) > *index {
+                *index = matched(*member);
+                *at = Instant::now();
+            }
+            at.elapsed() < IDLE && matched(*member) < caught_up
+        });
+        sent.values().map(|(index, _)| *index).min()
+    }
+
+    pub(super) fn record_receiving(&self) {
+        *lock(&self.received) = Some(Instant::now());
+    }
+
+    /// Whether this member is installing a snapshot. It gets no heartbeats meanwhile, and must not start an election.
+    pub(crate) fn is_receiving(&self) -> bool {
+        lock(&self.received).is_some_and(|at| at.elapsed() < RECEIVING)
+    }
+}
+
+/// Runs `work`, and calls `tick` at its start and twice a second.
+pub(super) async fn ticking<T>(work: impl Future<Output = T>, mut tick: impl FnMut()) -> T {
+    let mut work = std::pin::pin!(work);
+    loop {
+        tick();
+        if let Ok(output) = tokio::time::timeout(Duration::from_millis(500), &mut work).await {
+            return output;
+        }
+    }
+}

@@ -1,0 +1,135 @@
+//! The pieces that a rebuild finds on the data nodes, in a temporary database, so that memory does not grow with them.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use wmall_kv::{Changes, Freeze, Store, StoreError};
+use wmall_manifest::{Block, may_be_block};
+use wmall_proto::chunk::PieceDigest;
+use wmall_proto::feed::PoolChunk;
+use wmall_proto::rpc::HeldPiece;
+use wmall_proto::{DiskId, Topology, codec};
+use wmall_runtime::view::{LsmStore, OnDisk};
+
+/// Key prefix of the pieces, by chunk and disk.
+const PIECES: u8 = b'p';
+/// Key prefix of the manifest blocks. An unreadable block is empty.
+const BLOCKS: u8 = b'b';
+/// Key prefix of the chunks that belong to a recovered manifest.
+const NAMED: u8 = b'n';
+
+fn key(kind: u8, chunk: PoolChunk) -> Vec<u8> {
+    [vec![kind], codec::encode(&chunk)].concat()
+}
+
+fn decode<T: bincode::Decode<()>>(bytes: &[u8]) -> Result<T, StoreError> {
+    codec::decode(bytes).map_err(|error| StoreError(error.to_string()))
+}
+
+/// The pieces of one chunk, with their disks.
+pub(super) struct FoundChunk {
+    pub(super) key: PoolChunk,
+    pub(super) pieces: Vec<(DiskId, HeldPiece)>,
+}
+
+impl FoundChunk {
+    pub(super) fn length(&self) -> Option<u32> {
+        self.pieces.last().map(|(_, piece)| piece.shard.map_or(piece.length, |shard| shard.chunk_length))
+    }
+
+    pub(super) fn is_committed(&self) -> bool {
+        self.pieces.iter().any(|(_, piece)| piece.committed)
+    }
+
+    pub(super) fn is_readable(&self, map: &Topology) -> bool {
+        let slots = BTreeSet::from_iter(self.pieces.iter().map(|(_, piece)| piece.slot));
+        map.pools.get(&self.key.pool).is_some_and(|table| slots.len() >= table.pool.scheme.needed())
+    }
+
+    /// Only a replica or the first shard shows whether a chunk is a manifest block.
+    pub(super) fn may_be_block(&self) -> bool {
+        let is_unknown = self.pieces.iter().all(|(_, piece)| piece.shard.is_some() && piece.slot != 0);
+        self.pieces.iter().any(|(_, piece)| piece.block)
+            || is_unknown && self.length().is_some_and(may_be_block)
+    }
+
+    /// A shard that does not match its disk's current slot can be read, but does not count as in place.
+    pub(super) fn holders(&self, map: &Topology) -> Vec<DiskId> {
+        let slot_of = |disk| map.row_of(self.key.pool, &self.key.chunk)?.1.slot_of(disk);
+        let in_place = self
+            .pieces
+            .iter()
+            .filter(|(disk, piece)| piece.shard.is_none() || slot_of(*disk) == Some(piece.slot));
+        in_place.map(|(disk, _)| *disk).collect()
+    }
+
+    pub(super) fn digests(&self) -> Vec<(u8, PieceDigest)> {
+        self.pieces.iter().filter_map(|(_, piece)| Some((piece.slot, piece.shard?.digest))).collect()
+    }
+}
+
+pub(super) struct Inventory(LsmStore);
+
+impl Inventory {
+    pub(super) fn create(directory: &Path) -> Result<Self, StoreError> {
+        LsmStore::create_anew(directory).map(Self)
+    }
+
+    pub(super) fn add(&self, disk: DiskId, pieces: &[HeldPiece]) -> Result<(), StoreError> {
+        let pair = |piece: &HeldPiece| {
+            ([key(PIECES, piece.key), codec::encode(&disk)].concat(), Some(codec::encode(&(disk, piece))))
+        };
+        self.0.apply(&pieces.iter().map(pair).collect())
+    }
+
+    pub(super) fn chunk(&self, chunk: PoolChunk) -> Result<FoundChunk, StoreError> {
+        let pairs = self.0.scan(&key(PIECES, chunk), None, usize::MAX)?;
+        Ok(FoundChunk {
+            key: chunk,
+            pieces: pairs.iter().map(|(_, value)| decode(value)).collect::<Result<_, _>>()?,
+        })
+    }
+
+    pub(super) fn chunks(
+        &self,
+    ) -> Result<impl Iterator<Item = Result<FoundChunk, StoreError>> + use<>, StoreError> {
+        let mut all =
+            self.0.freeze(&[PIECES])?.map(|pair| decode::<(DiskId, HeldPiece)>(&pair?.1)).peekable();
+        Ok(std::iter::from_fn(move || {
+            Some(all.next()?.map(|first| {
+                let key = first.1.key;
+                let rest = std::iter::from_fn(|| {
+                    all.next_if(|next| next.as_ref().is_ok_and(|(_, piece)| piece.key == key))?.ok()
+                });
+                FoundChunk { key, pieces: [first].into_iter().chain(rest).collect() }
+            }))
+        }))
+    }
+
+    pub(super) fn add_block(&self, chunk: PoolChunk, bytes: Vec<u8>) -> Result<(), StoreError> {
+        self.0.apply(&Changes::from([(key(BLOCKS, chunk), Some(bytes))]))
+    }
+
+    pub(super) fn block(&self, chunk: PoolChunk) -> Result<Option<Block>, StoreError> {
+        Ok(self.0.get(&key(BLOCKS, chunk))?.and_then(|bytes| Block::decode(&bytes)))
+    }
+
+    pub(super) fn blocks(
+        &self,
+    ) -> Result<impl Iterator<Item = Result<PoolChunk, StoreError>> + use<>, StoreError> {
+        Ok(self.0.freeze(&[BLOCKS])?.map(|pair| decode(&pair?.0[1..])))
+    }
+
+    pub(super) fn mark_named(&self, chunk: PoolChunk) -> Result<(), StoreError> {
+        self.0.apply(&Changes::from([(key(NAMED, chunk), Some(Vec::new()))]))
+    }
+
+    pub(super) fn is_named(&self, chunk: PoolChunk) -> Result<bool, StoreError> {
+        Ok(self.0.get(&key(NAMED, chunk))?.is_some())
+    }
+
+    /// Fails if any operation has failed, also one whose caller could not pass the error on.
+    pub(super) fn check(&self) -> Result<(), StoreError> {
+        self.0.failed().map_or(Ok(()), Err)
+    }
+}

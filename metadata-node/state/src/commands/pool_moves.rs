@@ -1,0 +1,160 @@
+//! Jobs that move objects to another pool, and the commit that completes the move of one file.
+
+use wmall_kv::StoreError;
+use wmall_proto::job::{Job, JobChange, JobKind, JobState};
+use wmall_proto::lifecycle::{Cursor, MoveJob, MovePlan, MoveRequest, Selection};
+use wmall_proto::pool::Bucket;
+use wmall_proto::rpc::Response;
+use wmall_proto::{ChunkId, ErrorCode, FileId, PoolId, RpcError};
+
+use super::operations::{change_state, end};
+use crate::context::{Context, Outcome, Refusal};
+use crate::file_pools::{check_destination, placement, space_in, unneeded_pools};
+use crate::keys;
+use crate::lists::{StoredFile, list_lengths};
+
+/// Maximum number of stored moves. The oldest one that has ended makes room for a new one.
+const MAX_MOVES: usize = 64;
+
+impl Context<'_> {
+    pub(crate) fn active_moves(&self) -> Result<impl Iterator<Item = MoveJob> + use<>, StoreError> {
+        Ok(self
+            .txn
+            .values::<MoveJob>(keys::MOVES)?
+            .into_iter()
+            .filter(|stored| !stored.job.state.has_ended()))
+    }
+
+    pub(crate) fn start_move(&mut self, request: MoveRequest, plan: MovePlan) -> Outcome {
+        let bucket = self.bucket(&request.bucket)?;
+        let pool = check_destination(&self.derived.topology, &bucket, &request.to)?;
+        request.objects.check()?;
+        if let Some(other) = self.active_moves()?.find(|other| other.request.bucket == bucket.name) {
+            let number = other.job.number;
+            let reason = format!("job {number} is already moving objects of bucket {}", bucket.name);
+            return Err(RpcError::new(ErrorCode::AlreadyExists, reason)
+                .hint(format!("wait for it, or run `wmall job cancel {number}`"))
+                .into());
+        }
+        let all = self.txn.values::<MoveJob>(keys::MOVES)?;
+        if all.len() >= MAX_MOVES {
+            let full = || {
+                RpcError::new(ErrorCode::OutOfBounds, format!("{MAX_MOVES} moves are active"))
+                    .hint("wait for one to end")
+            };
+            let oldest = all.iter().find(|stored| stored.job.state.has_ended()).ok_or_else(full)?;
+            self.txn.remove(keys::move_job(oldest.job.number));
+        }
+        self.start_indexing()?;
+        if request.objects == Selection::default() && pool != bucket.pool {
+            self.txn.put(keys::previous_pool(&bucket.name), &(bucket.pool, self.now_ms));
+            self.txn.put(keys::bucket(&bucket.name), &Bucket { pool, ..bucket });
+        }
+        self.derived.counters.jobs += 1;
+        let number = self.derived.counters.jobs;
+        let job = Job {
+            number,
+            kind: JobKind::Move,
+            what: format!("{}/{} to {}", request.bucket, request.objects.prefix, request.to.pool),
+            disks: Vec::new(),
+            successor: None,
+            state: JobState::Running,
+            slots: plan.objects,
+            bytes: plan.bytes,
+            created_ms: self.now_ms,
+            ended_ms: None,
+            ran_ms: 0,
+            running_since_ms: Some(self.now_ms),
+        };
+        self.txn.put(keys::move_job(number), &MoveJob { job, request, moved: 0, cursor: Cursor::default() });
+        Ok(Response::Job(number))
+    }
+
+    pub(crate) fn change_move(&mut self, mut stored: MoveJob, change: JobChange) -> Outcome {
+        change_state(&mut stored.job, change, self.now_ms)?;
+        self.txn.put(keys::move_job(stored.job.number), &stored);
+        Ok(Response::Done)
+    }
+
+    /// Saves a running job's position or, with `None`, completes the job.
+    pub(crate) fn advance_move(&mut self, number: u64, cursor: Option<Cursor>) -> Outcome {
+        let key = keys::move_job(number);
+        if let Some(mut stored) =
+            self.txn.get::<MoveJob>(&key)?.filter(|stored| stored.job.state == JobState::Running)
+        {
+            match cursor {
+                Some(cursor) => stored.cursor = cursor,
+                None => end(&mut stored.job, JobState::Done, self.now_ms),
+            }
+            self.txn.put(key, &stored);
+        }
+        Ok(Response::Done)
+    }
+
+    /// Records that a bucket now needs a file in `pool`, which this command has committed it to, and releases the pools that
+    /// nothing needs. `before` are the file's pools before the commit.
+    pub(crate) fn complete_move(
+        &mut self,
+        id: &FileId,
+        before: &[PoolId],
+        pool: PoolId,
+        bucket: u64,
+        job: Option<u64>,
+    ) -> Result<(), Refusal> {
+        let (stored, _) = self.file(id)?;
+        let mut placed = placement(&self.txn, id)?;
+        placed.insert(bucket, pool);
+        self.txn.put(keys::placement(id), &placed);
+        let left = if self.is_indexed()? {
+            unneeded_pools(&self.txn, id, &stored.record, &placed)?
+        } else {
+            Vec::new()
+        };
+        let space = |pools: &[PoolId]| space_in(&self.derived.topology, pools, stored.record.size) as i64;
+        self.count_freed(space(before) + space(&left) - space(&stored.record.pools))?;
+        if let Some(key) = job.map(keys::move_job)
+            && let Some(job) = self.txn.get::<MoveJob>(&key)?
+        {
+            self.txn.put(key, &MoveJob { moved: job.moved + 1, ..job });
+        }
+        Ok(self.leave_pools(id, stored, &left)?)
+    }
+
+    /// Stores a file without some of its pools. Copies of its chunk lists take over its references there, and are released.
+    pub(crate) fn leave_pools(
+        &mut self,
+        id: &FileId,
+        mut stored: StoredFile,
+        left: &[PoolId],
+    ) -> Result<(), StoreError> {
+        for (list, chunks) in
+            stored.lists.iter().zip(list_lengths(&stored.record)).filter(|_| !left.is_empty())
+        {
+            let ids: Vec<ChunkId> = self.txn.get(&keys::list(*list))?.unwrap_or_default();
+            let copy = self.store_list(&ids);
+            self.orphan_list(copy, chunks, left)?;
+        }
+        stored.record.pools.retain(|pool| !left.contains(pool));
+        self.txn.put(keys::file(id), &stored);
+        Ok(())
+    }
+
+    /// Makes a bucket need a file in its own pool again, because the content was uploaded again.
+    pub(crate) fn forget_placement(&mut self, id: &FileId, bucket: &Bucket) -> Result<(), StoreError> {
+        let mut placed = placement(&self.txn, id)?;
+        if placed.remove(&bucket.made_at).is_some() {
+            self.txn.put(keys::placement(id), &placed);
+        }
+        Ok(())
+    }
+
+    /// Notes freed disk space, so that the forecast does not take it for a trend.
+    pub(crate) fn count_freed(&mut self, bytes: i64) -> Result<(), StoreError> {
+        let Some(key) = self.derived.samples.back().map(|sample| keys::freed(sample.at_ms)) else {
+            return Ok(());
+        };
+        let sum = bytes.saturating_add(self.txn.get(&key)?.unwrap_or(0));
+        self.txn.put(key, &sum);
+        Ok(())
+    }
+}

@@ -1,0 +1,95 @@
+//! Decides which pools must keep a file.
+//!
+//! A file is stored once per pool, however many objects refer to it. Each bucket that refers to it needs it in one pool:
+//! where the bucket has moved it, or else in the bucket's own. A move releases the pools that no bucket needs.
+
+use std::collections::BTreeMap;
+
+use wmall_kv::StoreError;
+use wmall_proto::file::{FileRecord, Pin};
+use wmall_proto::lifecycle::Destination;
+use wmall_proto::pool::Bucket;
+use wmall_proto::{ErrorCode, FileId, PoolId, RpcError, Topology};
+
+use crate::keys;
+use crate::txn::Txn;
+
+/// A file that more buckets refer to stays in all its pools.
+const MAX_BUCKETS: usize = 256;
+/// The lowest rate limit, in bytes per second.
+const MIN_RATE: u64 = 1 << 10;
+
+/// The pool to which each bucket, by its `made_at`, has moved a file.
+pub(crate) type Placement = BTreeMap<u64, PoolId>;
+
+pub(crate) fn placement(txn: &Txn<'_>, file: &FileId) -> Result<Placement, StoreError> {
+    Ok(txn.get(&keys::placement(file))?.unwrap_or_default())
+}
+
+/// Returns the pools of a file that nothing needs. The index of references must be complete.
+pub(crate) fn unneeded_pools(
+    txn: &Txn<'_>,
+    file: &FileId,
+    record: &FileRecord,
+    placement: &Placement,
+) -> Result<Vec<PoolId>, StoreError> {
+    let prefix = keys::references(file);
+    let mut unneeded = record.pools.clone();
+    let mut after = None::<Vec<u8>>;
+    for _ in (0..=MAX_BUCKETS).take_while(|_| record.pin == Pin::None) {
+        let Some(key) = txn.first_after(&prefix, after.as_deref(), 1)?.pop() else {
+            return Ok(if after.is_some() { unneeded } else { Vec::new() });
+        };
+        let Some(name) = keys::bucket_in(&key[prefix.len() - 1..]) else { break };
+        let Some(bucket) = txn.get::<Bucket>(&keys::bucket(&name))? else { break };
+        let needed = placement.get(&bucket.made_at).unwrap_or(&bucket.pool);
+        // It is not recorded which pool holds a multipart part, or a file whose bucket is still moving.
+        let is_part = key.get(keys::references_in(file, &name).len()) == Some(&b'P');
+        if is_part || !record.pools.contains(needed) {
+            break;
+        }
+        unneeded.retain(|pool| pool != needed);
+        after = Some([&prefix, name.as_str().as_bytes(), &[1]].concat());
+    }
+    Ok(Vec::new())
+}
+
+/// Returns the pool from which a bucket's clients read a file.
+pub(crate) fn pool_to_read(record: &FileRecord, of_bucket: PoolId) -> PoolId {
+    record.pools.last().copied().filter(|_| !record.pools.contains(&of_bucket)).unwrap_or(of_bucket)
+}
+
+/// Returns the disk space that `size` bytes take in these pools.
+pub(crate) fn space_in(topology: &Topology, pools: &[PoolId], size: u64) -> u64 {
+    pools
+        .iter()
+        .filter_map(|pool| topology.pools.get(pool))
+        .map(|table| table.pool.scheme.stored_bytes(size))
+        .sum()
+}
+
+/// Returns the pool of a destination, if the bucket's objects may move there.
+pub(crate) fn check_destination(
+    topology: &Topology,
+    bucket: &Bucket,
+    to: &Destination,
+) -> Result<PoolId, RpcError> {
+    let missing =
+        || RpcError::not_found(format!("pool named {}", to.pool)).hint("`wmall pool ls` lists the pools");
+    let pool = topology.pool_named(&to.pool).ok_or_else(missing)?.id;
+    let is_redundant = |pool| {
+        topology.pools.get(&pool).is_some_and(|table| table.pool.scheme.width() > table.pool.scheme.needed())
+    };
+    if is_redundant(bucket.pool) && !is_redundant(pool) {
+        let reason = format!(
+            "pool {} does not survive the loss of a disk, but the users of bucket {} rely on that",
+            to.pool, bucket.name
+        );
+        return Err(RpcError::new(ErrorCode::Unsafe, reason).hint("choose a pool with replicas or parity"));
+    }
+    if to.bytes_per_second.is_some_and(|rate| rate < MIN_RATE) {
+        return Err(RpcError::new(ErrorCode::OutOfBounds, "the rate must be at least 1 KiB per second")
+            .hint("give a unit, such as 50M, or omit the limit"));
+    }
+    Ok(pool)
+}

@@ -1,0 +1,74 @@
+//! Recounts the references to files, chunk lists and chunks.
+//!
+//! In key order, a chunk list follows its file, so only the file's pools are kept: two bytes for each list.
+
+use std::collections::BTreeMap;
+
+use wmall_proto::{ChunkId, FileId, PoolId};
+
+use super::tally::Tally;
+
+const PAGE: u64 = 64;
+
+#[derive(Default)]
+pub(super) struct References {
+    /// Objects, noncurrent versions and multipart parts, against each file's count.
+    pub(super) names: Tally<FileId>,
+    /// The index of references, against each file's count.
+    pub(super) indexed: Tally<FileId>,
+    pub(super) chunks: Tally<(PoolId, ChunkId)>,
+    /// The lists' numbers and lengths, against what their owners state.
+    lists: Tally<(u64, u64)>,
+    /// The distinct sets of pools, and for each list whose owner was seen, its set's position plus one.
+    pool_sets: Vec<Vec<PoolId>>,
+    pools_of_lists: BTreeMap<u64, Box<[u16; PAGE as usize]>>,
+    /// Lists that came before their owners.
+    unowned: BTreeMap<u64, Vec<ChunkId>>,
+}
+
+impl References {
+    /// Records that a file, a staged part or a pending release owns a list.
+    pub(super) fn add_owner(&mut self, list: u64, length: u64, pools: &[PoolId]) {
+        self.lists.expect((list, length), 1);
+        let known = self.pool_sets.iter().position(|set| set == pools);
+        let set = known.unwrap_or(self.pool_sets.len());
+        self.pool_sets.extend(known.is_none().then(|| pools.to_vec()));
+        let page = self.pools_of_lists.entry(list / PAGE).or_insert_with(|| Box::new([0; PAGE as usize]));
+        page[(list % PAGE) as usize] = (set + 1) as u16;
+        if let Some(ids) = self.unowned.remove(&list) {
+            self.count_chunks(set, &ids);
+        }
+    }
+
+    pub(super) fn add_list(&mut self, list: u64, ids: Vec<ChunkId>) {
+        self.lists.count((list, ids.len() as u64));
+        match self
+            .pools_of_lists
+            .get(&(list / PAGE))
+            .and_then(|page| page[(list % PAGE) as usize].checked_sub(1))
+        {
+            Some(set) => self.count_chunks(set.into(), &ids),
+            None => drop(self.unowned.insert(list, ids)),
+        }
+    }
+
+    fn count_chunks(&mut self, set: usize, ids: &[ChunkId]) {
+        for pool in &self.pool_sets[set] {
+            ids.iter().for_each(|id| self.chunks.count((*pool, *id)));
+        }
+    }
+
+    pub(super) fn differences(&self, is_indexed: bool) -> Vec<String> {
+        let mut all = self.names.differences("names that point to file", FileId::to_string);
+        if is_indexed {
+            all.extend(self.indexed.differences("index entries of file", FileId::to_string));
+        }
+        all.extend(
+            self.lists.differences("records of chunk list", |(list, length)| {
+                format!("{list} with {length} chunks")
+            }),
+        );
+        all.extend(self.chunks.differences("references to chunk", |(_, id)| id.to_string()));
+        all
+    }
+}

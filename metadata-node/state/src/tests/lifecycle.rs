@@ -1,0 +1,232 @@
+//! Moves between pools, and lifecycle rules.
+
+use proptest::prelude::*;
+use wmall_proto::BucketName;
+use wmall_proto::access_key::Secret;
+use wmall_proto::attributes::Purpose;
+use wmall_proto::lifecycle::{Action, Cursor, Destination, LifecycleRule, MoveRequest, Selection};
+use wmall_proto::pool::BucketChange;
+use wmall_proto::rpc::UpkeepCommand;
+
+use super::garbage::{named, remove, restore};
+use super::*;
+use crate::DuePage;
+
+const POOLS: [&str; 3] = ["3x", "cool", "cold"];
+const CONTENTS: u64 = 3;
+
+fn to(pool: &str) -> Destination {
+    Destination { pool: pool.parse().unwrap(), bytes_per_second: None }
+}
+
+/// The contents share chunks, and the last one is too long to be released at once.
+fn commit_of(content: u64, pool: PoolId) -> (FileCommit, Vec<PromisedChunk>) {
+    let Command::CommitFile { file, chunks } = named(&Vec::from_iter(0..=content * 20), "x", Condition::None)
+    else {
+        panic!()
+    };
+    (FileCommit { pool, object: None, ..file }, chunks)
+}
+
+impl Machine {
+    fn with_pools() -> Self {
+        let mut m = Self::new();
+        for name in &POOLS[1..] {
+            let rows = vec![vec![DiskId(1), DiskId(2), DiskId(3)]];
+            let based_on = m.state.topology().version;
+            m.run(Command::CreatePool {
+                name: name.parse().unwrap(),
+                scheme: "3x".parse().unwrap(),
+                pg_bits: 0,
+                rows,
+                based_on,
+            })
+            .unwrap();
+        }
+        m.run(Command::CreateBucket {
+            name: "c".parse().unwrap(),
+            pool: "3x".parse().unwrap(),
+            rules: BucketRules::default(),
+        })
+        .unwrap();
+        m
+    }
+
+    fn ask(&self, query: Query) -> Option<QueryReply> {
+        self.state.query(&query, &UnavailableDisks::new()).ok()
+    }
+
+    fn put_content(&mut self, bucket: &str, name: &str, content: u64) {
+        let Some(QueryReply::Bucket(bucket)) = self.ask(Query::Bucket(bucket.parse().unwrap())) else {
+            panic!()
+        };
+        let (file, chunks) = commit_of(content, bucket.pool);
+        self.run(Command::CommitFile {
+            file: FileCommit { object: Some((bucket.name, name.parse().unwrap())), ..file },
+            chunks,
+        })
+        .unwrap();
+    }
+
+    fn pools_of_content(&self, content: u64) -> Vec<u16> {
+        self.state.pools_of(&commit_of(content, POOL).0.id).unwrap().iter().map(|pool| pool.0).collect()
+    }
+
+    /// Does what the leader does in one pass. Returns the number of moves.
+    fn carry_out(&mut self, scan: impl Fn(&Self, &Cursor) -> DuePage) -> usize {
+        self.run(Command::PrepareGrants(Secret([0; 20]))).unwrap();
+        let mut next = Some(Cursor::default());
+        let mut moved = 0;
+        while let Some(cursor) = next {
+            let page = scan(self, &cursor);
+            self.run(Command::ExpireObjects(b(), page.expired)).unwrap();
+            for (id, due) in page.moves {
+                let pool = self.state.topology().pool_named(&due.to.pool).unwrap().id;
+                let (file, chunks) = (0..CONTENTS)
+                    .map(|content| commit_of(content, pool))
+                    .find(|(file, _)| file.id == id)
+                    .unwrap();
+                self.run(Command::Store {
+                    file,
+                    chunks,
+                    annotation: (Purpose::Move { bucket: page.bucket, job: None }, Default::default()),
+                })
+                .unwrap();
+                moved += 1;
+            }
+            next = page.next;
+        }
+        moved
+    }
+
+    fn move_bucket(&mut self, bucket: &str, prefix: &str, pool: &str, is_interrupted: bool) {
+        let request = MoveRequest {
+            bucket: bucket.parse().unwrap(),
+            objects: Selection { prefix: prefix.into(), older_than_ms: 0 },
+            to: to(pool),
+        };
+        let Ok(Response::Job(number)) =
+            self.run(Command::Upkeep(UpkeepCommand::StartMove(request.clone(), Default::default())))
+        else {
+            panic!()
+        };
+        let scan = |m: &Self, cursor: &Cursor| m.state.due_by_request(&request, m.index, cursor).unwrap();
+        if !is_interrupted {
+            self.carry_out(scan);
+            assert_eq!(self.carry_out(scan), 0);
+        }
+        self.run(Command::AdvanceMove(number, None)).unwrap();
+    }
+
+    fn add_rule(&mut self, prefix: &str, older_than_ms: u64, action: Action) {
+        let rule = LifecycleRule {
+            id: self.index.to_string(),
+            objects: Selection { prefix: prefix.into(), older_than_ms },
+            action,
+        };
+        self.run(Command::Upkeep(UpkeepCommand::SetRule(b(), rule))).unwrap();
+    }
+
+    fn apply_rules(&mut self) -> usize {
+        self.carry_out(|m, cursor| m.state.due_by_rules(&b(), m.index, cursor).unwrap())
+    }
+
+    /// Returns whether an object exists, and checks that its pool has its chunks.
+    fn is_stored(&self, bucket: BucketName, name: &str) -> bool {
+        let Some(QueryReply::Object { pool, file, .. }) =
+            self.ask(Query::Object { bucket, name: name.parse().unwrap() })
+        else {
+            return false;
+        };
+        assert!(file.chunks.iter().all(|chunk| self.state.is_referenced(pool, chunk).unwrap()));
+        true
+    }
+}
+
+#[test]
+fn a_shared_file_leaves_a_pool_with_its_last_bucket() {
+    let mut m = Machine::with_pools();
+    ["b", "c"].into_iter().for_each(|bucket| m.put_content(bucket, "x", 2));
+    m.move_bucket("b", "x", "cool", false);
+    assert_eq!(m.pools_of_content(2), [1, 2]);
+    m.move_bucket("c", "", "cold", false);
+    assert_eq!(m.pools_of_content(2), [2, 3]);
+    assert_eq!(
+        m.run(Command::Upkeep(UpkeepCommand::RemovePool(to("cool").pool))).unwrap_err().code,
+        ErrorCode::NotEmpty
+    );
+}
+
+#[test]
+fn a_move_does_not_bring_back_a_deleted_file() {
+    let mut m = Machine::with_pools();
+    let (file, chunks) = commit_of(0, PoolId(2));
+    let annotation = (Purpose::Move { bucket: 0, job: None }, Default::default());
+    assert_eq!(m.run(Command::Store { file, chunks, annotation }).unwrap_err().code, ErrorCode::NotFound);
+    m.recount();
+}
+
+#[test]
+fn rules_act_by_age_and_retention_wins() {
+    let mut m = Machine::with_pools();
+    m.run(Command::ChangeBucket {
+        name: b(),
+        change: BucketChange { retention_ms: Some(5000), ..Default::default() },
+    })
+    .unwrap();
+    ["x", "y"].into_iter().for_each(|name| m.put_content("b", name, 0));
+    m.add_rule("", 1000, Action::Move(to("cool")));
+    m.add_rule("y", 2000, Action::Move(to("cold")));
+    m.add_rule("x", 10, Action::Expire);
+    for pool in [1, 2, 3, 3, 3] {
+        m.apply_rules();
+        assert_eq!((m.apply_rules(), m.pools_of_content(0)), (0, vec![pool]));
+        m.run(Command::ExpireObjects(b(), vec!["x".parse().unwrap(), "y".parse().unwrap()])).unwrap();
+        assert!(m.is_stored(b(), "x"));
+        m.wait(1000);
+    }
+    m.apply_rules();
+    assert_eq!(["x", "y"].map(|name| m.is_stored(b(), name)), [false, true]);
+    m.run(restore("x")).unwrap();
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(60))]
+
+    #[test]
+    fn any_history_keeps_objects_readable_and_lets_pools_be_emptied(
+        steps in prop::collection::vec((0..8, 0..2usize, 0..2usize, 0..CONTENTS), 1..40),
+    ) {
+        run_history(&steps);
+    }
+}
+
+fn run_history(steps: &[(i32, usize, usize, u64)]) {
+    let mut m = Machine::with_pools();
+    for &(step, bucket, name, choice) in steps {
+        let bucket = ["b", "c"][bucket];
+        let name = ["x", "y"][name];
+        match step {
+            0..=1 => m.put_content(bucket, name, choice),
+            2 => _ = m.run(remove(name, choice == 0)),
+            3 => _ = m.run(restore(name)),
+            4 => m.move_bucket(bucket, name, POOLS[choice as usize], false),
+            5 | 6 => m.move_bucket(bucket, "", POOLS[choice as usize], step == 6),
+            _ => {
+                m.wait(60);
+                m.collect();
+            }
+        }
+        m.recount();
+        for (bucket, name) in [("b", "x"), ("b", "y"), ("c", "x"), ("c", "y")] {
+            m.is_stored(bucket.parse().unwrap(), name);
+        }
+    }
+    ["b", "c"].into_iter().for_each(|bucket| m.move_bucket(bucket, "", "cold", false));
+    (0..3).for_each(|_| m.collect());
+    for pool in &POOLS[..2] {
+        m.run(Command::Upkeep(UpkeepCommand::RemovePool(to(pool).pool))).unwrap();
+    }
+    m.recount();
+    m.assert_same_after_reload();
+}

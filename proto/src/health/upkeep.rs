@@ -1,0 +1,82 @@
+//! Health checks on the background work on buckets: moves, lifecycle rules and mirrors.
+
+use bincode::{Decode, Encode};
+
+use super::{Finding, Severity, span};
+use crate::BucketName;
+use crate::lifecycle::MoveJob;
+
+/// The codes of [`Upkeep::findings`].
+pub const UPKEEP_CODES: [&str; 2] = ["MOVE_STALLED", "MIRROR_BEHIND"];
+
+/// What a mirror reports before and after each pass.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct MirrorReport {
+    /// The lag beyond which the mirror is behind, in milliseconds.
+    pub max_lag_ms: u64,
+    /// How long the pass took in milliseconds, if it has copied everything.
+    pub completed_in_ms: Option<u64>,
+}
+
+/// A mirror that has reported to this cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct MirrorStatus {
+    /// The bucket of this cluster that it reads or writes.
+    pub bucket: BucketName,
+    /// Its source and destination.
+    pub name: String,
+    /// See [`MirrorReport::max_lag_ms`].
+    pub max_lag_ms: u64,
+    /// When its last complete pass began, or else when it first reported, in milliseconds since the Unix epoch.
+    pub current_at_ms: u64,
+}
+
+/// The state of the background work on buckets.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Upkeep {
+    /// The cluster's time, in milliseconds since the Unix epoch.
+    pub now_ms: u64,
+    /// The jobs that move objects, oldest first.
+    pub moves: Vec<MoveJob>,
+    /// The buckets whose job or rules cannot finish, each with the reason.
+    pub stalled: Vec<(BucketName, String)>,
+    /// The mirrors.
+    pub mirrors: Vec<MirrorStatus>,
+}
+
+impl Upkeep {
+    /// Returns the age of the oldest change that a mirror may lack, in milliseconds.
+    pub fn lag_ms(&self, mirror: &MirrorStatus) -> u64 {
+        self.now_ms.saturating_sub(mirror.current_at_ms)
+    }
+
+    /// Leaves out the reasons of stalled moves, which name objects.
+    #[must_use]
+    pub fn for_viewers(mut self) -> Self {
+        self.stalled
+            .iter_mut()
+            .for_each(|(_, why)| *why = "an operator's `wmall health` shows the reason".into());
+        self
+    }
+
+    /// Runs the checks.
+    pub fn findings(&self) -> Vec<Finding> {
+        let finding = |code, advice, each: Vec<String>| {
+            (!each.is_empty()).then(|| Finding {
+                code,
+                severity: Severity::Warning,
+                what: each.join("; "),
+                advice,
+                muted: false,
+            })
+        };
+        let stalled = self.stalled.iter().map(|(bucket, why)| format!("bucket {bucket}: {why}"));
+        let behind = self.mirrors.iter().filter(|mirror| self.lag_ms(mirror) > mirror.max_lag_ms);
+        let behind = behind
+            .map(|mirror| format!("the mirror {} is {} behind", mirror.name, span(self.lag_ms(mirror))));
+        [
+finding(UPKEEP_CODES[0], "resolve the other findings; the move is retried, and its objects stay where they are", stalled.collect()),
+finding(UPKEEP_CODES[1], "start `wmall mirror`, or read its errors; if it is retired, run `wmall mirror --forget BUCKET`", behind.collect()),
+].into_iter().flatten().collect()
+    }
+}

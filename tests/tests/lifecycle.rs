@@ -1,0 +1,124 @@
+//! Moves between pools and lifecycle rules, as docs/guides/archive.md uses them.
+
+use std::io::Read;
+use std::time::Duration;
+
+use wmall_tests::s3::S3;
+use wmall_tests::{Cluster, bytes, restore_member, wmall_fails};
+
+pub(crate) const LONG: Duration = Duration::from_secs(120);
+
+pub(crate) fn words(line: &str) -> Vec<&str> {
+    line.split_whitespace().collect()
+}
+
+fn up(options: &str) -> Cluster {
+    let cluster =
+        Cluster::up_with(&words(&format!("--data 3 --condemned-grace 1s --upload-grace 15s {options}")));
+    cluster.run(&words("pool create cold --scheme rs:2+1 --pgs 8"));
+    cluster
+}
+
+fn wait_until_only_shards_are_left(cluster: &Cluster) {
+    cluster.wait_status("the replicas are deleted", LONG, |status| {
+        let held: u64 = status["nodes"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|node| node["disks"][0]["used_bytes"].as_u64().unwrap())
+            .sum();
+        let needed = status["redundant_bytes"].as_u64().unwrap();
+        held.max(needed) < status["chunk_bytes"].as_u64().unwrap() * 3 / 2 + 1000
+    });
+}
+
+#[test]
+fn a_move_survives_a_new_leader_and_readers_see_no_error() {
+    let cluster = up("--gateway");
+    let run = |line: &str| cluster.run(&words(line));
+    let json = |line: &str| cluster.json(&words(line));
+    let s3 = S3::of(&cluster, "gateway-1");
+    run("bucket create old --retain forever");
+    run("bucket create secret --sealed");
+    let large = bytes(1, 5 << 20);
+    cluster.put(&cluster.write("in", &large), &["old/large", "--chunk-size", "64K"]);
+    cluster.put(&cluster.write("in", b"hidden"), &["secret/x"]);
+    s3.put("/old/empty", b"").is(200);
+    s3.send("PUT /old/page", &[("x-amz-meta-tea", "green")], b"page").is(200);
+    let upload = s3.begin_multipart("/old/parts");
+    let part = s3.put(&format!("{upload}&partNumber=1"), b"part").is(200);
+    let listed = json("ls old");
+    // This download stalls on its pipe until the replicas are gone.
+    let mut slow = cluster.spawn(&words("get old/large -O -"));
+    slow.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+
+    let plan = json("bucket move old --pool cold --prefix l --dry-run");
+    assert_eq!([&plan["objects"], &plan["needed_bytes"], &plan["released_bytes"]], [1, 15 << 19, 15 << 20]);
+    assert_eq!(json("bucket move old --pool cold --older-than 1h --dry-run")["objects"], 0);
+    let writer = cluster.user("client", "writer", &["old:write"]);
+    for denied in ["move old --pool cold", "lifecycle set old r --pool cold"] {
+        assert!(wmall_fails(&words(&format!("-c {writer} bucket {denied}"))).stderr.contains("requires"));
+    }
+    run("bucket move old --pool cold --rate 1K");
+    cluster.fails(&words("bucket move old --pool cold")).expect(1, "already_exists");
+    assert_eq!(json("job pause 1")["state"], "paused");
+    assert_eq!(json("job resume 1")["state"], "running");
+    run("job cancel 1");
+    assert_eq!(json("file show old/large")["pool"], "3x");
+    run("bucket move old --pool cold --rate 2M");
+    cluster.devnet("kill", &cluster.leader(), &[]);
+    run("job watch 2 --wait 2m");
+    run("bucket move secret --pool cold --wait");
+    assert_eq!(json("ls old"), listed);
+    s3.complete(&upload, &[part.header("etag").into()]).is(200);
+
+    wait_until_only_shards_are_left(&cluster);
+    assert!(slow.wait_with_output().unwrap().stdout == large[1..]);
+    wmall_tests::wait_until("the pool is empty", LONG, || {
+        cluster.spawn(&words("pool rm 3x")).wait().unwrap().success()
+    });
+    for (name, content) in
+        [("old/large", &large[..]), ("old/empty", b""), ("old/parts", b"part"), ("secret/x", b"hidden")]
+    {
+        cluster.assert_content(name, content);
+        run(&format!("verify {name} --deep"));
+    }
+    assert_eq!(s3.call("GET /old/page").header("x-amz-meta-tea"), "green");
+    cluster.fails(&words("rm old/page")).expect(1, "locked");
+}
+
+#[test]
+#[ignore = "test-all: takes a minute or more"]
+fn rules_move_and_expire_and_an_earlier_backup_finds_the_moved_objects() {
+    let cluster = up("--metadata 1");
+    let run = |line: &str| cluster.run(&words(line));
+    run("bucket create b");
+    let files = [("b/large", bytes(1, 5 << 20)), ("b/small", bytes(2, 900))];
+    for (name, content) in &files {
+        cluster.put(&cluster.write("in", content), &[name, "--ack", "all"]);
+    }
+    let [backup, rebuilt] = ["backup.snap", "rebuilt.snap"].map(|name| cluster.path(name));
+    run(&format!("meta snapshot save {backup}"));
+    cluster.put(&cluster.write("in", b""), &["b/tmp/x"]);
+    cluster.devnet("kill", "data-3", &[]);
+    run("bucket lifecycle set b tidy --prefix tmp/ --older-than 1s --expire");
+    run("bucket lifecycle set b cool --older-than 1s --pool cold");
+    cluster.wait_answer(&["health"], "a finding", LONG, |found| found.to_string().contains("MOVE_STALLED"));
+    assert_eq!(cluster.json(&words("file show b/small"))["pool"], "3x");
+    cluster.devnet("start", "data-3", &[]);
+    wait_until_only_shards_are_left(&cluster);
+    cluster.wait_answer(&["health"], "no finding", LONG, |found| !found.to_string().contains("MOVE_STALLED"));
+    assert_eq!(cluster.json(&words("ls b --removed"))[0]["name"], "tmp/x");
+
+    cluster.devnet("kill", "metadata-1", &[]);
+    run(&format!("meta rebuild {rebuilt} --backup {backup} --data data-1={}", cluster.address("data-1")));
+    let config = cluster.node_config("metadata-1");
+    std::fs::remove_dir_all(config.with_file_name("data")).unwrap();
+    restore_member(config.to_str().unwrap(), &rebuilt, None);
+    cluster.devnet("start", "metadata-1", &[]);
+    cluster.wait_status("the disks are scanned", LONG, wmall_tests::status::all_stable);
+    for (name, content) in &files {
+        cluster.assert_content(name, content);
+    }
+    run("meta allow-deletion");
+}
