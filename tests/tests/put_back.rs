@@ -301,7 +301,12 @@ fn a_member_that_lost_its_snapshots_and_its_view_fetches_one_and_may_lead_again(
         assert!(Instant::now() < deadline, "no snapshot reaches that far");
         agree_on(&cluster, 200);
     }
-    // The next entries are written after the log has been purged.
+    // The log is purged no later than the next snapshot is started.
+    let reached = newest_snapshot(&cluster, member);
+    wmall_tests::wait_until("another snapshot", LONG, || {
+        agree_on(&cluster, 200);
+        newest_snapshot(&cluster, member) > reached
+    });
     files.extend(cluster.put_files(3..4, 300_000, &[]));
     wait_for_all_at(&cluster, member);
     cluster.devnet("kill", member, &[]);
