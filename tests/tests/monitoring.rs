@@ -250,6 +250,8 @@ fn systemd_takes_the_units_and_hears_of_a_node() {
 fn prometheus_sees_the_cluster_once_and_alerts_when_a_node_dies() {
     let cluster = Cluster::up_with(&["--data", "4", "--validators", "4"]);
     cluster.put(&cluster.write("file", &wmall_tests::bytes(1, 100_000)), &[]);
+    cluster.run(&["bucket", "create", "mirrored"]);
+    cluster.run(&["mirror", "mirrored", "copy", "--max-lag", "1h"]);
     let prometheus = Prometheus::run(&cluster);
     let known = prometheus.get("/api/v1/label/__name__/values");
     let known: BTreeSet<&str> = known.as_array().unwrap().iter().filter_map(Value::as_str).collect();

@@ -141,11 +141,16 @@ async fn restore_chain(context: &Context, mut mirrors: [Mirror; 2], is_dry_run: 
 }
 
 fn show(context: &Context, summary: &MirrorSummary, is_dry_run: bool) -> Outcome {
-    context.format.print(summary, |MirrorSummary { copied, unchanged, removed, skipped, failed, failures, .. }| {
-let failures = String::from_iter(failures.iter().map(|failure| printable(&format!("{}: {}", failure.name, failure.reason)) + "\n"));
-let note = if is_dry_run { "dry run: " } else { "" };
-format!("{failures}{note}{copied} copied ({}), {unchanged} unchanged, {removed} removed, {skipped} skipped, {failed} failed", bytes(summary.bytes))
-})?;
+    let MirrorSummary { copied, unchanged, removed, skipped, failed, .. } = summary;
+    let size = bytes(summary.bytes);
+    let note = if is_dry_run { "dry run: " } else { "" };
+    let failures = summary
+        .failures
+        .iter()
+        .map(|failure| printable(&format!("{}: {}", failure.name, failure.reason)) + "\n");
+    let failures = String::from_iter(failures);
+    let rest = format!("{unchanged} unchanged, {removed} removed, {skipped} skipped, {failed} failed");
+    context.format.print(summary, |_| format!("{failures}{note}{copied} copied ({size}), {rest}"))?;
     match summary.failed {
         0 => Ok(()),
         failed => Err(Failure::check("incomplete", format!("{failed} object(s) failed"))

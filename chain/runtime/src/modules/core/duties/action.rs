@@ -17,7 +17,7 @@ pub enum Act {
         #[serde(skip)]
         nonce: Nonce,
     },
-    /// Reports that a validator signed conflicting votes, as an encoded [`Evidence`]. It is recorded once per
+    /// Reports that a validator signed conflicting votes, as an encoded `wmall_rbft::Evidence`. It is recorded once per
     /// validator and epoch, with an `equivocation` event. The council decides whether to remove the
     /// validator; the association removes it automatically.
     Evidence(#[serde(with = "Base64")] Vec<u8>),
