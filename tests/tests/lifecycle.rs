@@ -71,6 +71,8 @@ fn a_move_survives_a_new_leader_and_readers_see_no_error() {
     run("bucket move secret --pool cold --wait");
     assert_eq!(json("ls old"), listed);
     s3.complete(&upload, &[part.header("etag").into()]).is(200);
+    // The upload was in progress, so its part is still in the old pool.
+    assert_eq!(json("bucket move old --pool cold --wait")["slots"], 1);
 
     wait_until_only_shards_are_left(&cluster);
     assert!(slow.wait_with_output().unwrap().stdout == large[1..]);
