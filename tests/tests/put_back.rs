@@ -296,6 +296,7 @@ fn a_member_that_lost_its_snapshots_and_its_view_fetches_one_and_may_lead_again(
     cluster.reconfigure(member, |config| {
         config.insert("snapshot_entries".into(), 100.into());
     });
+    agree_on(&cluster, LOG_TAIL + 200);
     let deadline = Instant::now() + LONG;
     while newest_snapshot(&cluster, member) < LOG_TAIL + 200 {
         assert!(Instant::now() < deadline, "no snapshot reaches that far");

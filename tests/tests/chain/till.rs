@@ -7,7 +7,7 @@ use aws_lc_rs::hmac;
 use serde_json::json;
 
 use super::assets::{User, assert_says};
-use super::points::{up_in_production, words};
+use super::points::{up_in_production, up_with_merchants, words};
 use super::*;
 
 pub(crate) fn card(cluster: &Cluster, shop: &User, member: &str) -> (i64, i64) {
@@ -64,7 +64,7 @@ fn an_import_counts_once_despite_kills() {
 #[ignore = "real: needs the Online Retail invoices"]
 fn a_real_year_of_invoices_is_imported_despite_kills() {
     let Some(file) = wmall_tests::skip::real_data("WMALL_INVOICES") else { return };
-    let cluster = &up_in_production(&["1", "--explorer"]);
+    let cluster = &up_with_merchants(&["1", "--explorer"]);
     let shop = User::of_devnet(cluster, "merchant-1");
     let columns = "reference=invoice,member=customer,amount=total_milli_gbp";
     let (totals, points) =
