@@ -9,7 +9,7 @@ use serde::Serialize;
 use tokio::task::JoinSet;
 use wmall_manifest::Manifest;
 use wmall_proto::attestation::Attestation;
-use wmall_proto::chunk::{ChunkView, PieceState};
+use wmall_proto::chunk::{ChunkView, PieceState, PieceView};
 use wmall_proto::grade::GradeCounts;
 use wmall_proto::rpc::{AttestRequest, DataRequest, Query, QueryReply, Response};
 use wmall_proto::{ChunkId, DiskId, ErrorCode, FileId, NodeName, PoolId, RpcError, Topology};
@@ -202,7 +202,7 @@ impl ClientInner {
         let mut report = VerifyReport { chunks: 1, ..VerifyReport::default() };
         report.grades.add(view.grade, 1);
         let trouble = |node, what: String| VerifyTrouble { chunk, node, what };
-        for piece in view.pieces.iter().filter(|p| p.state != PieceState::Live) {
+        for piece in absent_pieces(&view.pieces) {
             report.pieces_absent += 1;
             let what = format!("slot {} is {}", piece.slot, state_word(piece.state));
             report.troubles.push(trouble(Some(piece.node.clone()), what));
@@ -306,6 +306,13 @@ impl ClientInner {
     }
 }
 
+/// Returns one piece for each slot that has no live piece. A moving slot lists its old disk, and then its new disk as
+/// missing until the move ends.
+fn absent_pieces(pieces: &[PieceView]) -> impl Iterator<Item = &PieceView> {
+    let slots = pieces.chunk_by(|a, b| a.slot == b.slot);
+    slots.filter(|slot| slot.iter().all(|piece| piece.state != PieceState::Live)).map(|slot| &slot[0])
+}
+
 /// Returns whether an error concerns the node (its clock, its load or the network) rather than the piece.
 fn is_node_error(code: ErrorCode) -> bool {
     code.is_transient() || code == ErrorCode::Denied
@@ -351,5 +358,21 @@ mod tests {
         let mut report = VerifyReport::default();
         (0..3).for_each(|_| report.add(part.clone()));
         assert_eq!((report.troubles.len(), report.troubles_unlisted), (MAX_TROUBLES, 80));
+    }
+
+    #[test]
+    fn a_moving_slot_is_absent_only_if_its_old_disk_lacks_the_piece() {
+        use PieceState::{Live, Missing, Suspect};
+        let pieces = [(0, Live), (0, Missing), (1, Suspect), (1, Missing), (2, Missing), (3, Live)].map(
+            |(slot, state)| PieceView {
+                slot,
+                disk: DiskId(1),
+                node: "data-1".parse().unwrap(),
+                incarnation: wmall_proto::Incarnation(1),
+                state,
+            },
+        );
+        let absent = Vec::from_iter(absent_pieces(&pieces).map(|piece| (piece.slot, piece.state)));
+        assert_eq!(absent, [(1, Suspect), (2, Missing)]);
     }
 }
