@@ -161,7 +161,7 @@ impl BlockLog {
         directory: &Path,
         disk: Arc<dyn Disk>,
         chain: &ChainId,
-        history: impl FnOnce() -> Option<I>,
+        history: impl Fn() -> Option<I>,
     ) -> Result<Self, RunError> {
         let unreadable = |e| RunError::Folders(format!("{}/{FIRST}: {e}", directory.display()));
         let first = match std::fs::read_to_string(directory.join(FIRST)) {
@@ -192,7 +192,7 @@ impl BlockLog {
             ..options(chain, "blocks", SEGMENT_BYTES, QUEUE_BYTES)
         };
         let mut has_replayed = false;
-        let journal = Journal::open(disk, options, |found| {
+        let journal = Journal::open(disk.clone(), options, |found| {
             has_replayed = true;
             let (height, place) = place_of(&found).ok_or("record is not a block")?;
             // The previous block's write failed for lack of space, and this one's succeeded. Skip this block:
@@ -205,11 +205,10 @@ impl BlockLog {
         });
         let journal = journal.map_err(|e| log_error("blocks", e))?;
         if !has_replayed && from.is_some_and(|(segment, _)| journal.segments().first() <= Some(&segment)) {
-            index.distrust();
-            return Err(RunError::Folders(
-                "the block log has lost its last records; start the validator again to rebuild its index"
-                    .into(),
-            ));
+            tracing::error!(name: "index_ahead_of_journal", "the block log has lost its last records; rebuilding the index");
+            index.clear()?;
+            drop((journal, index));
+            return Self::open(directory, disk, chain, history);
         }
         Ok(Self { directory: directory.to_path_buf(), journal, index, first: AtomicU64::new(first) })
     }
@@ -457,5 +456,22 @@ mod tests {
         (3..=8).for_each(|height| write(&blocks, height));
         drop(blocks);
         assert_eq!(open().read(Sequence(8)).unwrap(), Some(block(8)));
+    }
+
+    #[test]
+    fn an_index_that_is_ahead_of_its_journal_is_rebuilt() {
+        let chain = ChainId(Digest([7; 32]));
+        let open = |directory: &Path, disk: &SimDisk| {
+            BlockLog::open(directory, Arc::new(disk.clone()), &chain, || None::<std::iter::Empty<_>>).unwrap()
+        };
+        let [(_, short_journal), (long_index, _)] = [2, 5].map(|last| {
+            let directory = tempfile::tempdir().unwrap();
+            let disk = SimDisk::new();
+            let log = open(directory.path(), &disk);
+            (1..=last).for_each(|height| log.finish(log.begin(&block(height)).unwrap()).unwrap());
+            (directory, disk)
+        });
+        let log = open(long_index.path(), &short_journal);
+        assert_eq!([2, 3].map(|height| log.read(Sequence(height)).unwrap()), [Some(block(2)), None]);
     }
 }

@@ -12,6 +12,15 @@ use super::stats::DiskStats;
 /// Number of replayed records per index batch.
 const REPLAY_BATCH: usize = 512;
 
+/// Returns whether the damage includes the record at `at`.
+fn affects(damage: &Damage<'_>, at: Position) -> bool {
+    match *damage {
+        Damage::Payload(ref found) => found.position == at,
+        Damage::Gap { segment, from, to } => segment == at.segment && (from..to).contains(&at.offset),
+        Damage::Retired(_) => false,
+    }
+}
+
 /// Opens the journal and replays it into the index.
 ///
 /// Corrupt pieces are skipped and queued for reporting. Damage that cannot be attributed to a piece sets the
@@ -25,8 +34,10 @@ pub(super) fn replay(
 ) -> Result<Journal, DiskError> {
     let mut batch = IndexBatch::default();
     let mut waiting = 0;
-    let (mut corrupt, mut lost) = (Vec::new(), false);
+    let mut corrupt = Vec::new();
+    let mut lost = false;
     let mut has_covered = false;
+    let mut is_covered_damaged = false;
     // The damage and the stamps that a replay finds are stored only at its end, so a full one must not be resumed.
     if covered.is_none() {
         index.reader().set_trusted(false);
@@ -37,6 +48,7 @@ pub(super) fn replay(
             ?damage,
             "found a damaged region in the disk's journal"
         );
+        is_covered_damaged |= covered.is_some_and(|at| affects(&damage, at));
         match damage {
             Damage::Payload(found) => match Entry::decode(found.kind, found.meta) {
                 Some(Entry::Piece(header) | Entry::Copy(header)) => {
@@ -67,7 +79,7 @@ pub(super) fn replay(
     let journal = Journal::open_damaged(disk.clone(), options.clone(), replay, damaged)?;
     let there = journal.segments();
     let is_retired = |segment| !there.contains(&segment) && there.last() > Some(&segment);
-    if covered.is_some_and(|at| !is_retired(at.segment)) && !has_covered && !lost && corrupt.is_empty() {
+    if covered.is_some_and(|at| !is_retired(at.segment)) && !has_covered && !is_covered_damaged {
         tracing::error!(name: "index_ahead_of_journal", "the disk's journal has lost its last records; rebuilding the index");
         drop(journal);
         index.clear()?;

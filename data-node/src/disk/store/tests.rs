@@ -77,15 +77,20 @@ fn fenced(before_ms: u64) -> FeedItem {
 
 #[tokio::test]
 async fn an_index_that_is_ahead_of_its_journal_is_rebuilt() {
-    let folder = tempfile::tempdir().unwrap();
-    Superblock::format(folder.path()).unwrap();
-    put(&open(folder.path()), b"first").await;
-    let segment = folder.path().join("segments").read_dir().unwrap().next().unwrap().unwrap().path();
-    let earlier = std::fs::read(&segment).unwrap();
-    put(&open(folder.path()), b"second").await;
-    std::fs::write(segment, earlier).unwrap();
-    let disk = open(folder.path());
-    assert_eq!((disk.usage().pieces, disk.reader.lost().unwrap()), (1, true));
+    for has_other_damage in [false, true] {
+        let folder = tempfile::tempdir().unwrap();
+        Superblock::format(folder.path()).unwrap();
+        put(&open(folder.path()), b"first").await;
+        let segment = folder.path().join("segments").read_dir().unwrap().next().unwrap().unwrap().path();
+        let earlier = std::fs::read(&segment).unwrap();
+        put(&open(folder.path()), b"second").await;
+        std::fs::write(segment, earlier).unwrap();
+        if has_other_damage {
+            std::fs::write(folder.path().join("segments/retired"), b"damaged").unwrap();
+        }
+        let disk = open(folder.path());
+        assert_eq!((disk.usage().pieces, disk.reader.lost().unwrap()), (1, true));
+    }
 }
 
 #[tokio::test]
