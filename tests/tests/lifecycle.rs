@@ -62,6 +62,10 @@ fn a_move_survives_a_new_leader_and_readers_see_no_error() {
     run("bucket move old --pool cold --rate 1K");
     cluster.fails(&words("bucket move old --pool cold")).expect(1, "already_exists");
     assert_eq!(json("job pause 1")["state"], "paused");
+    run("bucket lifecycle set old waits --pool cold");
+    std::thread::sleep(std::time::Duration::from_secs(3));
+    assert_eq!(json("file show old/large")["pool"], "3x", "a rule overtook the paused job");
+    run("bucket lifecycle rm old waits");
     assert_eq!(json("job resume 1")["state"], "running");
     run("job cancel 1");
     assert_eq!(json("file show old/large")["pool"], "3x");

@@ -18,8 +18,9 @@ use crate::object::{Listed, Object, Result, cid_of, error};
 use crate::s3::PART_BYTES;
 use crate::side::Side;
 
-/// Objects that are compared or copied at the same time. At most `LARGE` of them have a full part or more.
+/// Objects that are compared or copied at the same time.
 const CONCURRENT: usize = 32;
+/// Objects of at least `PART_BYTES` that are copied at the same time.
 const LARGE: u64 = 4;
 const MAX_LISTED_FAILURES: usize = 1000;
 const MAX_REPORTED_NAME: usize = 180;

@@ -1,7 +1,7 @@
 //! Runs the jobs that move objects between pools, and the lifecycle rules, while this member is the leader.
 //!
 //! Each bucket has a task that moves and one that expires. A task is aborted when its job is paused or its rules change.
-//! A job comes before the rules that move.
+//! A bucket's move rules wait while it has a running or paused job.
 //! An aborted task leaves only uncommitted pieces, so a new leader simply continues from the job's saved position.
 
 use std::collections::BTreeMap;
@@ -17,7 +17,7 @@ use wmall_proto::job::JobState;
 use wmall_proto::lifecycle::{Cursor, LifecycleRule, MoveRequest, Selection};
 use wmall_proto::{BucketName, RpcError};
 use wmall_state::command::Command;
-use wmall_state::{DuePage, State};
+use wmall_state::{DuePage, RuleKind, State};
 
 use super::clock::ClusterClock;
 use super::propose::Proposer;
@@ -70,12 +70,19 @@ impl MoverReports {
         tracing::warn!(name: "move_stalled", bucket = %task.bucket, why, "a move or a lifecycle rule cannot finish; retrying");
         self.lock().entry(task.clone()).or_default().stalled = Some(why);
     }
+
+    fn end_pass(&self, task: &Task, pass: Pass, savings: Savings) {
+        let mut reports = self.lock();
+        let report = reports.entry(task.clone()).or_default();
+        report.savings = savings;
+        report.stalled.take_if(|_| pass != Pass::Failed);
+    }
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Task {
     bucket: BucketName,
-    expires: bool,
+    kind: RuleKind,
 }
 
 #[derive(Clone, PartialEq)]
@@ -130,20 +137,22 @@ impl Mover {
         }
         for (bucket, rules) in self.state.lifecycles()? {
             for rule in &rules {
-                let task = Task { bucket: bucket.clone(), expires: rule.destination().is_none() };
+                let task = Task { bucket: bucket.clone(), kind: RuleKind::of(rule) };
                 all.entry(task).or_insert_with(|| (Work::Rules(rules.clone()), Cursor::default()));
             }
         }
-        for stored in
-            self.state.move_jobs()?.into_iter().filter(|stored| stored.job.state == JobState::Running)
-        {
-            let bucket = stored.request.bucket.clone();
+        for stored in self.state.move_jobs()?.into_iter().filter(|stored| !stored.job.state.has_ended()) {
+            let task = Task { bucket: stored.request.bucket.clone(), kind: RuleKind::Move };
+            if stored.job.state != JobState::Running {
+                all.remove(&task);
+                continue;
+            }
             let work = Work::Job {
                 number: stored.job.number,
                 request: stored.request,
                 created_ms: stored.job.created_ms,
             };
-            all.insert(Task { bucket, expires: false }, (work, stored.cursor));
+            all.insert(task, (work, stored.cursor));
         }
         Ok(all)
     }
@@ -197,14 +206,9 @@ impl Mover {
         let mut savings = Savings::default();
         loop {
             let started = Instant::now();
-            let mut page = self.scan(task.bucket.clone(), work.clone(), cursor.clone()).await?;
+            let page = self.scan(task.clone(), work.clone(), cursor.clone()).await?;
             *scanning += started.elapsed();
             savings.merge(&page.savings);
-            if task.expires {
-                page.moves.clear()
-            } else {
-                page.expired.clear()
-            }
             if !page.expired.is_empty() {
                 self.proposer
                     .propose(None, Command::ExpireObjects(task.bucket.clone(), page.expired))
@@ -232,18 +236,16 @@ impl Mover {
                 break;
             }
         }
-        if pass != Pass::Failed {
-            self.reports.lock().insert(task.clone(), Report { stalled: None, savings });
-        }
+        self.reports.end_pass(task, pass, savings);
         Ok(pass)
     }
 
-    async fn scan(&self, bucket: BucketName, work: Work, cursor: Cursor) -> Result<DuePage, RpcError> {
+    async fn scan(&self, task: Task, work: Work, cursor: Cursor) -> Result<DuePage, RpcError> {
         let state = self.state.clone();
         let now_ms = self.clock.now_ms();
         let scanning = tokio::task::spawn_blocking(move || match work {
             Work::Job { request, created_ms, .. } => state.due_by_request(&request, created_ms, &cursor),
-            Work::Rules(_) => state.due_by_rules(&bucket, now_ms, &cursor),
+            Work::Rules(_) => state.due_by_rules(&task.bucket, task.kind, now_ms, &cursor),
         });
         scanning.await.map_err(RpcError::internal)?.map_err(RpcError::internal)
     }

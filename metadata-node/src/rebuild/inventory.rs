@@ -128,7 +128,7 @@ impl Inventory {
         Ok(self.0.get(&key(NAMED, chunk))?.is_some())
     }
 
-    /// Fails if any operation has failed, also one whose caller could not pass the error on.
+    /// Returns the database's first error. Call it after lookups from callbacks that cannot return an error.
     pub(super) fn check(&self) -> Result<(), StoreError> {
         self.0.failed().map_or(Ok(()), Err)
     }

@@ -46,7 +46,7 @@ pub use clock::Clock;
 pub use commands::{FoundFile, Holders, Shards, clean_groups, slots_and_sources};
 pub use derived::{Counters, Derived, NO_EPOCH, PendingMoveEvents, PoolCounters};
 pub use position::{Applied, LeaderId, LogId, Member, Membership, StoredMembership};
-pub use queries::{DueMove, DuePage, Expected, Listing, Margins, QueryError, UnavailableDisks};
+pub use queries::{DueMove, DuePage, Expected, Listing, Margins, QueryError, RuleKind, UnavailableDisks};
 pub use recount::{Audit, Auditor};
 
 /// The replicated state machine: the state database and the in-memory state derived from it.

@@ -59,7 +59,7 @@ impl Upkeep {
         self
     }
 
-    /// Runs the checks.
+    /// Returns the warnings about stalled moves and lagging mirrors.
     pub fn findings(&self) -> Vec<Finding> {
         let finding = |code, advice, each: Vec<String>| {
             (!each.is_empty()).then(|| Finding {

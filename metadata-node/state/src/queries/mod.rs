@@ -37,7 +37,7 @@ use crate::{State, keys};
 pub use challenge_targets::Expected;
 pub use grades::Margins;
 pub use missing::Listing;
-pub use upkeep::{DueMove, DuePage};
+pub use upkeep::{DueMove, DuePage, RuleKind};
 
 /// Maximum number of items in one page of a listing.
 const MAX_LISTING: u32 = 1000;

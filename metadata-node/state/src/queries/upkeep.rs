@@ -43,6 +43,20 @@ pub struct DuePage {
     pub next: Option<Cursor>,
 }
 
+/// The lifecycle rules whose work a scan returns.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum RuleKind {
+    Move,
+    Expire,
+}
+
+impl RuleKind {
+    /// Returns the kind of a rule.
+    pub fn of(rule: &LifecycleRule) -> Self {
+        if rule.destination().is_some() { Self::Move } else { Self::Expire }
+    }
+}
+
 struct Version {
     name: ObjectName,
     record: ObjectRecord,
@@ -186,10 +200,11 @@ impl State {
         Ok(QueryReply::MovePlan(plan, page.next))
     }
 
-    /// Returns the next objects that a bucket's rules move or expire at `now_ms`.
+    /// Returns the next objects that a bucket's rules of one kind act on at `now_ms`, and the savings of all its rules.
     pub fn due_by_rules(
         &self,
         name: &BucketName,
+        kind: RuleKind,
         now_ms: u64,
         cursor: &Cursor,
     ) -> Result<DuePage, QueryError> {
@@ -220,7 +235,8 @@ impl State {
                 );
                 space = after;
             }
-            let Some(rule) = deciding_rule(&rules, &bucket.rules, version.name.as_str(), age_ms) else {
+            let deciding = deciding_rule(&rules, &bucket.rules, version.name.as_str(), age_ms);
+            let Some(rule) = deciding.filter(|rule| RuleKind::of(rule) == kind) else {
                 continue;
             };
             let Some(to) = rule.destination() else {

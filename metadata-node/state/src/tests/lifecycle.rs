@@ -128,7 +128,12 @@ impl Machine {
     }
 
     fn apply_rules(&mut self) -> usize {
-        self.carry_out(|m, cursor| m.state.due_by_rules(&b(), m.index, cursor).unwrap())
+        let kinds = [crate::RuleKind::Expire, crate::RuleKind::Move].into_iter();
+        kinds
+            .map(|kind| {
+                self.carry_out(|m, cursor| m.state.due_by_rules(&b(), kind, m.index, cursor).unwrap())
+            })
+            .sum()
     }
 
     /// Returns whether an object exists, and checks that its pool has its chunks.
