@@ -368,7 +368,7 @@ mod tests {
                 slot,
                 disk: DiskId(1),
                 node: "data-1".parse().unwrap(),
-                incarnation: wmall_proto::Incarnation(1),
+                incarnation: wmall_proto::Incarnation([1; 16]),
                 state,
             },
         );
