@@ -4,6 +4,7 @@
 pub mod batch_load;
 pub mod beside;
 pub mod bridge;
+pub mod browser;
 pub mod byzantine;
 pub mod calls;
 pub mod canary;

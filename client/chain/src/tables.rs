@@ -59,13 +59,19 @@ impl ChainClient {
         self.statuses().await.into_iter().filter_map(|(_, status)| Some(status.ok()?.final_height)).max()
     }
 
+    pub(crate) async fn proven_entry(
+        &self,
+        client: &Connection,
+        key: &Key,
+    ) -> Result<ProvenEntry, ChainError> {
+        let view = client.state_proof(Hex(*key)).await.map_err(failed)?;
+        let (value, _) = self.entry_of(client, &view, key).await?;
+        Ok(((decode(&view.checkpoint.0)?, decode(&view.proof.0)?), value))
+    }
+
     /// Returns the proof of a state key with the highest certified checkpoint that any validator gives.
     pub(crate) async fn newest_entry(&self, key: &Key) -> Result<ProvenEntry, ChainError> {
-        let request = |client: Connection| async move {
-            let view = client.state_proof(Hex(*key)).await.map_err(failed)?;
-            let (value, _) = self.entry_of(&client, &view, key).await?;
-            Ok(((decode(&view.checkpoint.0)?, decode(&view.proof.0)?), value))
-        };
+        let request = |client: Connection| async move { self.proven_entry(&client, key).await };
         let of = async |validator: &Address| -> Option<ProvenEntry> {
             let (client, _) = self.network.dial_witness(validator, QUICK_CALL_TIMEOUT).await.ok()?;
             tokio::time::timeout(QUICK_CALL_TIMEOUT, request(client)).await.ok()?.ok()

@@ -1,69 +1,20 @@
 //! Tests the explorer's figures, proofs and roles over HTTP, the same roles as RPC tokens, and the pages in Chromium.
 
-use std::io::{Read, Write};
-
 use serde_json::json;
 use wmall_chain_api::{ActivityFilter, Feed, PlaceView, Subject};
 use wmall_chain_runtime::points::{Change, Customer, Entry};
 use wmall_client::{ChainError, verify_proof_file};
 use wmall_ledger::{AssetId, Unsigned, holding_key};
+use wmall_tests::browser::Browser;
 
 use super::assets::{User, assert_says, decide};
 use super::points::{up_with_merchants, words};
 use super::*;
 
-/// An HTTP client of a devnet's explorer, with its cookies.
-pub(super) struct Browser {
-    host: String,
-    cookies: String,
-}
-
-impl Browser {
-    pub(super) fn new(cluster: &Cluster) -> Self {
-        let url = std::fs::read_to_string(cluster.folder().join("explorer.url")).unwrap();
-        Self { host: url.trim().trim_start_matches("http://").into(), cookies: String::new() }
-    }
-
-    /// Returns the head and the body of the response.
-    pub(super) fn request(&self, line: &str, form: &str) -> (String, Vec<u8>) {
-        let (Self { host, cookies }, length, mut response) = (self, form.len(), Vec::new());
-        let mut stream = std::net::TcpStream::connect(host).unwrap();
-        let headers = format!(
-            "Host: {host}\r\nCookie: {cookies}\r\nAccept: application/json\r\nContent-Length: {length}"
-        );
-        write!(stream, "{line} HTTP/1.0\r\n{headers}\r\n\r\n{form}").unwrap();
-        stream.read_to_end(&mut response).unwrap();
-        let body = response.split_off(response.windows(4).position(|end| end == b"\r\n\r\n").unwrap() + 4);
-        (String::from_utf8(response).unwrap(), body)
-    }
-
-    fn keep_cookies(&mut self, head: &str) {
-        let cookies = head.lines().filter_map(|line| line.strip_prefix("set-cookie: ")?.split(';').next());
-        self.cookies = Vec::from_iter(cookies).join("; ");
-    }
-
-    pub(super) fn signed_in(cluster: &Cluster, user: &User) -> Self {
-        let mut this = Self::new(cluster);
-        let (head, page) = this.request("GET /login", "");
-        this.keep_cookies(&head);
-        let page: Value = serde_json::from_slice(&page).unwrap();
-        let response =
-            cluster.run(&["explorer", "sign", "--key", &user.key, page["challenge"].as_str().unwrap()]);
-        let form = format!("response={}", response.trim());
-        assert_says(&Self::new(cluster).request("POST /login", &form).0, " 403 ");
-        this.keep_cookies(&this.request("POST /login", &form).0);
-        this
-    }
-
-    pub(super) fn file(&self, path: &str) -> Vec<u8> {
-        let (head, body) = self.request(&format!("GET {path}"), "");
-        assert!(head.contains(" 200 "), "{path}: {head}{}", String::from_utf8_lossy(&body));
-        body
-    }
-
-    pub(super) fn json(&self, path: &str) -> Value {
-        serde_json::from_slice(&self.file(path)).unwrap()
-    }
+pub(super) fn signed_in(cluster: &Cluster, user: &User) -> Browser {
+    Browser::signed_in(&cluster.folder(), |challenge| {
+        cluster.run(&["explorer", "sign", "--key", &user.key, challenge])
+    })
 }
 
 /// The users of the test, and its transactions: an award to both customers, and a payment by Alice to the shop.
@@ -112,7 +63,7 @@ async fn scene(cluster: &Cluster) -> Scene {
 }
 
 fn check_figures(cluster: &Cluster, Scene { alice, batch, payment, .. }: &Scene) {
-    let (browser, account) = (Browser::signed_in(cluster, alice), format!("/accounts/{}", alice.address));
+    let (browser, account) = (signed_in(cluster, alice), format!("/accounts/{}", alice.address));
     let running = |query: &str| {
         let page = browser.json(&format!("{account}?{query}"));
         Vec::from_iter(page["history"].as_array().unwrap().iter().map(|row| row["balance"]["amount"].clone()))
@@ -228,9 +179,9 @@ async fn the_explorer_and_rpc_tokens_show_each_role_its_own_figures() {
     check_figures(cluster, scene);
     check_tokens(cluster, scene).await;
 
-    let visitor = Browser::new(cluster);
+    let visitor = Browser::new(&cluster.folder());
     let account = format!("/accounts/{}", scene.alice.address);
-    for stranger in [&visitor, &Browser::signed_in(cluster, &scene.bob)] {
+    for stranger in [&visitor, &signed_in(cluster, &scene.bob)] {
         for path in
             [format!("{account}/history.csv"), account.clone(), format!("/merchants/{}", scene.shop.address)]
         {
@@ -247,7 +198,7 @@ fn the_explorer_locates_a_block_of_protocol_1_in_the_store() {
     let cluster = &Cluster::up_with(&[&VALIDATORS_ALONE[..], &options].concat());
     let (operator, payee) = (User::operator(cluster), User::new(cluster, "payee"));
     let paid = operator.sends(cluster, &["chain", "transfer", &payee.address, "7"]);
-    let (browser, block) = (Browser::signed_in(cluster, &payee), format!("/blocks/{}", paid["height"]));
+    let (browser, block) = (signed_in(cluster, &payee), format!("/blocks/{}", paid["height"]));
     wait_until("the block is archived", LONG, || browser.json(&block)["disks"][0]["node"] == "data-1");
     let page = browser.json(&block);
     assert_eq!(page["redundancy"], "warning", "a single copy survives no loss");

@@ -1,9 +1,10 @@
 //! Runs a shop through the CLI, from its catalogue to a disputed order, and checks who can see what.
 
 use serde_json::json;
+use wmall_tests::browser::Browser;
 
 use super::assets::{User, assert_says};
-use super::explorer::Browser;
+use super::explorer::signed_in;
 use super::points::{up_in_production, words};
 use super::*;
 
@@ -57,15 +58,13 @@ fn forget_as_writer(cluster: &Cluster) {
 }
 
 fn check_pages(cluster: &Cluster, [shop, alice, referrer]: [&User; 3]) {
-    let visitor = Browser::new(cluster);
+    let visitor = Browser::new(&cluster.folder());
     wait_until("the explorer has the rating", LONG, || {
         visitor.json("/mall?words=teas")["products"][0]["rating"]["stars"] == 4
     });
     assert_eq!(visitor.file("/mall/products/2/images/0"), GIF);
-    let (console, [of_shop, of_buyer, of_referrer]) = (
-        format!("/shops/{}", shop.address),
-        [shop, alice, referrer].map(|user| Browser::signed_in(cluster, user)),
-    );
+    let (console, [of_shop, of_buyer, of_referrer]) =
+        (format!("/shops/{}", shop.address), [shop, alice, referrer].map(|user| signed_in(cluster, user)));
     assert_eq!([&of_shop, &of_buyer].map(|party| party.json("/orders/1")["state"].clone()), ["closed"; 2]);
     for stranger in [&visitor, &of_referrer] {
         for path in [

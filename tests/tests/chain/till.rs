@@ -76,7 +76,7 @@ fn a_real_year_of_invoices_is_imported_despite_kills() {
     assert_eq!((&points["supply"], &points["debt"]), (&json!("8306446"), &json!("13207")));
     assert_eq!(card(cluster, &shop, "17850"), (5277, 0));
 
-    let visitor = super::explorer::Browser::new(cluster);
+    let visitor = wmall_tests::browser::Browser::new(&cluster.folder());
     let page = visitor.json("/assets/TEA");
     assert_eq!([&page["supply"]["amount"], &page["customer_debts"]["amount"]], ["8306446", "13207"]);
     let printed = super::sdk::Installed::new(cluster).shell(

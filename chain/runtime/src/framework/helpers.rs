@@ -50,6 +50,11 @@ pub(crate) fn decoded<T: Decode<()>>(payload: &[u8]) -> Outcome<T> {
     decode(payload).map_err(|_| Code::Malformed.into())
 }
 
+/// Fails with `error` unless the condition holds.
+pub(crate) fn ensure(holds: bool, error: impl Into<Failure>) -> Outcome {
+    if holds { Ok(()) } else { Err(error.into()) }
+}
+
 /// Fails with [`Code::OutOfBounds`] and the reason `rule`, unless the rule `holds`.
 pub(crate) fn require(context: &mut Context<'_, '_>, holds: bool, rule: &str) -> Outcome {
     if holds { Ok(()) } else { Err(context.reject(Code::OutOfBounds, rule).into()) }
@@ -137,4 +142,10 @@ pub(crate) fn pay(
     units: u64,
 ) -> Outcome {
     if units > 0 { Ok(context.transfer((from, to), asset, units)?) } else { Ok(()) }
+}
+
+/// Counts the deadlines with less than half of `period_s` left.
+pub(crate) fn count_late(deadlines_ms: &[u64], period_s: u64, now_ms: u64) -> usize {
+    let soon_ms = now_ms.saturating_add(period_s.saturating_mul(500));
+    deadlines_ms.iter().filter(|at_ms| **at_ms < soon_ms).count()
 }

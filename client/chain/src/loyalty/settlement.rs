@@ -1,12 +1,11 @@
 //! Reads a merchant's deposit and statements, and proves a statement to a third party.
 
 use bincode::{Decode, Encode};
-use wmall_chain_api::{ChainApiClient, Hex};
 use wmall_chain_runtime::members::Member;
 use wmall_chain_runtime::settlement::{
     DEPOSITS, Deposit, LIABILITIES, Liability, STATEMENTS, Statement, statement_position,
 };
-use wmall_client_light::{ChainError, Connection, failed};
+use wmall_client_light::{ChainError, Connection};
 use wmall_ledger::{CertifiedCheckpoint, Genesis, Key, KeyProof, LightClient, Position, Table, decode};
 use wmall_rbft::Zip215;
 
@@ -144,17 +143,9 @@ impl ChainClient {
         key: &Key,
     ) -> Result<StatementProof, ChainError> {
         let request = |client: Connection| async move {
-            let view = client.state_proof(Hex(*key)).await.map_err(failed)?;
-            self.entry_of(&client, &view, key).await?;
-            let checkpoint: CertifiedCheckpoint = decode(&view.checkpoint.0)?;
+            let ((checkpoint, proof), _) = self.proven_entry(&client, key).await?;
             let (_, ends) = self.network.light_at(&client, checkpoint.checkpoint.epoch.0).await?;
-            Ok(StatementProof {
-                member: merchant.id,
-                period,
-                ends,
-                checkpoint,
-                proof: decode(&view.proof.0)?,
-            })
+            Ok(StatementProof { member: merchant.id, period, ends, checkpoint, proof })
         };
         self.network.inquire(self.nearest().await?, request).await
     }

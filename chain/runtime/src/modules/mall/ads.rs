@@ -138,9 +138,7 @@ pub(super) fn bid(
         return Err(context.reject(Error::NotForSale.into(), reason));
     };
     let product = catalogue::product(context, id)?;
-    if product.skus.is_empty() {
-        return Err(Error::NotForSale.into());
-    }
+    ensure(!product.skus.is_empty(), Error::NotForSale)?;
     let (at, mut auction) = next_auction(context, target);
     let own = auction.bids.iter().position(|bid| bid.merchant == account).map(|own| auction.bids.remove(own));
     let to_beat = own.or(auction.bids.get(usize::from(auction.places)).copied());

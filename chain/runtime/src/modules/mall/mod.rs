@@ -129,11 +129,10 @@ impl Module for Mall {
     }
 
     fn late_disputes(state: Reader<'_>, now_ms: u64) -> Read<usize> {
-        let soon_ms = now_ms.saturating_add(state.value(&parameters::ARBITRATION)?.saturating_mul(500));
         let mut deadlines = Vec::new();
         for (at, _) in state.scan(&order::DISPUTED, 0..=u128::MAX, PAGE)? {
             deadlines.extend(state.get(&ORDERS, &at)?.and_then(|order| order.deadline_ms));
         }
-        Ok(deadlines.into_iter().filter(|at_ms| *at_ms < soon_ms).count())
+        Ok(count_late(&deadlines, state.value(&parameters::ARBITRATION)?, now_ms))
     }
 }

@@ -110,9 +110,7 @@ pub(super) fn buy(context: &mut Context<'_, '_>, merchant: &Member, until_ms: u6
         .filter(|_| until_ms <= context.time.0)
         .ok_or(Error::NoReport)?;
     let price = if context.get(&OWNED, &key).is_some() { 0 } else { context.parameter(&REPORT_PRICE) };
-    if price > limit {
-        return Err(Error::TermsChanged.into());
-    }
+    ensure(price <= limit, Error::TermsChanged)?;
     context.put(&OWNED, &key, &());
     pay_income(context, &payer, None, price)
 }

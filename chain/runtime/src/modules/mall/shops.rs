@@ -66,9 +66,7 @@ pub(super) fn unstake(context: &mut Context<'_, '_>) -> Outcome {
     let shop = load(context, &context.sender)?;
     let member = members::member(context, &context.sender)?;
     member.check_not_suspended()?;
-    if !context.scan(&OPEN, positions(member.id, 0), 1).is_empty() {
-        return Err(Error::OpenOrders.into());
-    }
+    ensure(context.scan(&OPEN, positions(member.id, 0), 1).is_empty(), Error::OpenOrders)?;
     let pot = context.pot(STAKES);
     pay(context, &pot, &shop.merchant, point(context)?, shop.stake)?;
     context.put(&SHOPS, &member.account, &Shop { is_open: false, stake: 0, ..shop });

@@ -171,9 +171,7 @@ impl Escrow<'_, '_, '_> {
             return Err(context.reject(Code::OutOfBounds, format!("the order has no {sku:?}")).into());
         };
         for line in lines.iter_mut().filter(|line| line.product == id) {
-            if line.stars.replace(stars).is_some() {
-                return Err(Error::AlreadyRated.into());
-            }
+            ensure(line.stars.replace(stars).is_none(), Error::AlreadyRated)?;
         }
         let mut product = catalogue::product(context, id)?;
         let shop = shops::load(context, &order.merchant)?;

@@ -87,11 +87,7 @@ fn check_file(context: &Context, file: &Path, genesis: Option<&Path>) -> Outcome
     let mut bytes = Vec::new();
     let read = std::fs::File::open(file).and_then(|file| file.take(MAX_PROOF_FILE).read_to_end(&mut bytes));
     read.map_err(|e| Failure::local(format!("cannot read {}", file.display()), &e))?;
-    let claims = verify_proof_file(&bytes, &genesis).map_err(|why| {
-        let why = if let wmall_client::ChainError::NotProven(why) = why { why } else { why.to_string() };
-        Failure::check("bad_proof", format!("{}: {why}", file.display()))
-            .hint("download the file again, and check that the genesis is that of its chain")
-    })?;
+    let claims = verify_proof_file(&bytes, &genesis).map_err(|why| bad_proof(file, why))?;
     let text = Vec::from_iter(claims.iter().map(describe)).join("\n")
         + "\nall claims are proven; amounts are in base units";
     context.format.print(&Verified::File { claims }, |_| text.clone())
@@ -105,4 +101,10 @@ pub(super) fn run(context: &Context, args: VerifyArgs) -> Outcome {
         }
         None => check_file(context, &proof.unwrap_or_default(), genesis.as_deref()),
     }
+}
+
+pub(crate) fn bad_proof(file: &Path, why: wmall_client::ChainError) -> Failure {
+    let why = if let wmall_client::ChainError::NotProven(why) = why { why } else { why.to_string() };
+    Failure::check("bad_proof", format!("{}: {why}", file.display()))
+        .hint("get the file again, and check that the genesis is that of its chain")
 }

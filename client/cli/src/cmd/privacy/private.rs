@@ -6,6 +6,7 @@ use wmall_proto::{BucketName, FileId};
 
 use crate::cmd::chain::export::load_genesis;
 use crate::cmd::chain::prelude::*;
+use crate::cmd::chain::verify::bad_proof;
 use crate::cmd::files::{read_at_most, write_secret};
 
 #[derive(Debug, clap::Args)]
@@ -282,11 +283,7 @@ async fn list(context: &Context, chain: &ChainClient, name: &str) -> Outcome {
 fn verify(context: &Context, file: &Path, genesis: Option<&Path>, out: Option<&Path>) -> Outcome {
     let genesis = load_genesis(context, genesis)?;
     let bytes = read_at_most(file, 2 * MAX_PRIVATE_BYTES)?;
-    let (record, content) = Disclosure::verify(&bytes, &genesis).map_err(|why| {
-        let why = if let wmall_client::ChainError::NotProven(why) = why { why } else { why.to_string() };
-        Failure::check("bad_proof", format!("{}: {why}", file.display()))
-            .hint("get the file again, and check that the genesis is that of its chain")
-    })?;
+    let (record, content) = Disclosure::verify(&bytes, &genesis).map_err(|why| bad_proof(file, why))?;
     out.map_or(Ok(()), |out| write_secret(out, content))?;
     if out == Some(Path::new("-")) {
         return Ok(());

@@ -103,10 +103,14 @@ pub(super) async fn checkout(form: &mut Dialog<'_>) -> Step {
     Ok(Intent::Order(Act::Place(order.purchase.into()).body(), rest))
 }
 
-pub(super) async fn accept_order(form: &mut Dialog<'_>) -> Step {
+async fn confirm(form: &mut Dialog<'_>, step: mall::Step, title: &'static str, about: &'static str) -> Step {
     let order = order(form).await?;
-    let [] = form.ask("Accept the order", "You then have a limited time to ship it.", [])?;
-    update(form, &order, mall::Step::Accept)
+    let [] = form.ask(title, about, [])?;
+    update(form, &order, step)
+}
+
+pub(super) async fn accept_order(form: &mut Dialog<'_>) -> Step {
+    confirm(form, mall::Step::Accept, "Accept the order", "You then have a limited time to ship it.").await
 }
 
 pub(super) async fn ship_order(form: &mut Dialog<'_>) -> Step {
@@ -123,16 +127,12 @@ pub(super) async fn reject_order(form: &mut Dialog<'_>) -> Step {
 }
 
 pub(super) async fn withdraw_order(form: &mut Dialog<'_>) -> Step {
-    let order = order(form).await?;
     let about = "The order is cancelled, and you are refunded.";
-    let [] = form.ask("Withdraw the order", about, [])?;
-    update(form, &order, mall::Step::Cancel)
+    confirm(form, mall::Step::Cancel, "Withdraw the order", about).await
 }
 
 pub(super) async fn confirm_receipt(form: &mut Dialog<'_>) -> Step {
-    let order = order(form).await?;
-    let [] = form.ask("Confirm receipt", "This starts the return period.", [])?;
-    update(form, &order, mall::Step::Receive)
+    confirm(form, mall::Step::Receive, "Confirm receipt", "This starts the return period.").await
 }
 
 pub(super) async fn return_goods(form: &mut Dialog<'_>) -> Step {
@@ -147,10 +147,8 @@ pub(super) async fn return_goods(form: &mut Dialog<'_>) -> Step {
 }
 
 pub(super) async fn release_payment(form: &mut Dialog<'_>) -> Step {
-    let order = order(form).await?;
     let about = "The shop is paid, and you can then rate the products. You give up any return or dispute.";
-    let [] = form.ask("Release the payment", about, [])?;
-    update(form, &order, mall::Step::Close)
+    confirm(form, mall::Step::Close, "Release the payment", about).await
 }
 
 pub(super) async fn dispute_order(form: &mut Dialog<'_>) -> Step {
@@ -326,7 +324,5 @@ pub(super) async fn refund_order(form: &mut Dialog<'_>) -> Step {
 }
 
 pub(super) async fn keep_goods(form: &mut Dialog<'_>) -> Step {
-    let order = order(form).await?;
-    let [] = form.ask("Keep the goods", "You withdraw your return.", [])?;
-    update(form, &order, mall::Step::WithdrawReturn)
+    confirm(form, mall::Step::WithdrawReturn, "Keep the goods", "You withdraw your return.").await
 }

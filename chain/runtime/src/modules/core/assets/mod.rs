@@ -60,18 +60,12 @@ impl Module for Assets {
             }
             Act::Issue { asset, to, units } => {
                 let known = context.asset(asset).ok_or(Code::UnknownAsset)?;
-                if known.issuer != sender {
-                    return Err(Code::NotIssuer.into());
-                }
-                if units == 0 {
-                    return Err(Code::OutOfBounds.into());
-                }
+                ensure(known.issuer == sender, Code::NotIssuer)?;
+                ensure(units != 0, Code::OutOfBounds)?;
                 context.issue(&to, asset, units)?;
             }
             Act::Burn { asset, units } => {
-                if units == 0 {
-                    return Err(Code::OutOfBounds.into());
-                }
+                ensure(units != 0, Code::OutOfBounds)?;
                 if context.protocol() >= 4 && context.get(&POINT, &()) == Some(asset) {
                     return Err(Error::BackedAsset.into());
                 }

@@ -49,12 +49,8 @@ pub(super) fn change_members(
     let seats = context.seats();
     for key in keys.iter().filter(|key| !seats.keys.contains(key)) {
         let ready = joining.iter().find(|ready| ready.key == *key).ok_or(Code::NotReady)?;
-        if !ready.is_valid(&context.chain, seats.epoch) {
-            return Err(Code::NotReady.into());
-        }
-        if !context.set_address(key, &ready.address) {
-            return Err(Code::OutOfBounds.into());
-        }
+        ensure(ready.is_valid(&context.chain, seats.epoch), Code::NotReady)?;
+        ensure(context.set_address(key, &ready.address), Code::OutOfBounds)?;
     }
     Ok(context.change_seats(keys)?)
 }

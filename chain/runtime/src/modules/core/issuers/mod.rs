@@ -70,9 +70,7 @@ impl Module for Issuers {
             }
             Act::SetSymbol { asset, symbol } => {
                 check_issuer(asset, context)?;
-                if context.get(&ASSET_TERMS, &asset).is_some() {
-                    return Err(Error::HasSymbol.into());
-                }
+                ensure(context.get(&ASSET_TERMS, &asset).is_none(), Error::HasSymbol)?;
                 context
                     .set_terms(asset, &AssetTerms { symbol: symbol.clone(), cap: None, freezable: false })?;
                 Event::Defined { asset, symbol }

@@ -21,9 +21,7 @@ pub(super) fn set_committee(
 }
 
 pub(super) fn create(context: &mut Context<'_, '_>, symbol: String, to: &Beneficiaries) -> Outcome {
-    if context.get(&WMALL, &()).is_some() {
-        return Err(Error::HasWmall.into());
-    }
+    ensure(context.get(&WMALL, &()).is_none(), Error::HasWmall)?;
     let unreleased = context.pot(UNRELEASED);
     let asset = context.create_asset("WMALL".into(), WMALL_DECIMALS, unreleased).ok_or(Code::Overflow)?;
     context.set_terms(asset, &AssetTerms { symbol, cap: Some(WMALL_SUPPLY), freezable: false })?;
@@ -66,9 +64,7 @@ pub(super) fn schedule_split(context: &mut Context<'_, '_>) {
 }
 
 pub(super) fn list(context: &mut Context<'_, '_>) -> Outcome {
-    if context.get(&LISTED, &()).is_some() {
-        return Err(Error::AlreadyListed.into());
-    }
+    ensure(context.get(&LISTED, &()).is_none(), Error::AlreadyListed)?;
     let now_ms = context.time.0;
     context.put(&LISTED, &(), &now_ms);
     release(context, 0)?;

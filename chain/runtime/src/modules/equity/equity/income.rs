@@ -60,9 +60,7 @@ pub(super) fn claim(context: &mut Context<'_, '_>) -> Outcome {
     let holder = context.sender;
     let dividends = context.pot(DIVIDENDS);
     let units = context.take_accrued(&holder)?;
-    if units == 0 {
-        return Err(Error::NoDividend.into());
-    }
+    ensure(units != 0, Error::NoDividend)?;
     let totals = context.get(&INCOME_TOTALS, &()).unwrap_or_default();
     context.put(&INCOME_TOTALS, &(), &Income { claimed: totals.claimed.saturating_add(units), ..totals });
     pay(context, &dividends, &holder, point(context)?, units)

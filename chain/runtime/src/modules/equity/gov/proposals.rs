@@ -230,9 +230,7 @@ pub(super) fn propose(context: &mut Context<'_, '_>, motion: Motion) -> Outcome<
 /// Casts or replaces a vote. For a seat, the sender is its validator or its member.
 pub(super) fn vote(context: &mut Context<'_, '_>, id: u64, approves: bool) -> Outcome {
     let mut proposal = Proposal::load(context, id)?;
-    if context.time.0 >= proposal.until_ms {
-        return Err(Error::ProposalNotOpen.into());
-    }
+    ensure(context.time.0 < proposal.until_ms, Error::ProposalNotOpen)?;
     if proposal.motion.electorate == Electorate::Seats {
         let seats = context.seats();
         let sender = context.sender;

@@ -79,9 +79,7 @@ pub(super) fn answer(context: &mut Context<'_, '_>, number: u64, connected: &[Pu
     let call =
         context.get(&ROLL_CALL, &()).filter(|call| call.number == number && !call.answered.contains(&own));
     let mut call = call.ok_or(Error::RollCallAnswered)?;
-    if connected.len() > MAX_VALIDATORS + MAX_CANDIDATES {
-        return Err(Code::OutOfBounds.into());
-    }
+    ensure(connected.len() <= MAX_VALIDATORS + MAX_CANDIDATES, Code::OutOfBounds)?;
     let count = |key: PublicKey| {
         let before = call.seen.iter().find(|(known, _)| *known == key).map_or(0, |(_, count)| *count);
         (key, before.saturating_add((key == own || connected.contains(&key)).into()))

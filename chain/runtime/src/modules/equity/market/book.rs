@@ -233,9 +233,7 @@ pub(super) fn place(context: &mut Context<'_, '_>, terms: Terms, valid_for_ms: u
     check(context, &terms, pair.decimals, valid_for_ms)?;
     let is_maker = members::active(context, &owner, Role::MarketMaker).is_ok();
     let max = if is_maker { MAX_ORDERS.1 } else { MAX_ORDERS.0 };
-    if context.scan(&OWN_ORDERS, orders_of(&owner), max).len() == max {
-        return Err(Error::TooManyOrders.into());
-    }
+    ensure(context.scan(&OWN_ORDERS, orders_of(&owner), max).len() != max, Error::TooManyOrders)?;
     let point = point(context)?;
     let until_ms = add(context.time.0, valid_for_ms)?;
     let (asset, units) = match terms.side {

@@ -47,9 +47,7 @@ impl Market {
     pub(crate) fn take(&self, context: &mut Context<'_, '_>, units: u64) -> Outcome<u64> {
         let (value, point) =
             self.price(BPS).proceeds(units).zip(self.bid().proceeds(units)).ok_or(Code::Overflow)?;
-        if point == 0 {
-            return Err(Error::TradeTooSmall.into());
-        }
+        ensure(point != 0, Error::TradeTooSmall)?;
         let seller = context.sender;
         context.burn(&seller, self.program.asset, units)?;
         self.post(context, LineKind::PointsSold, value, units)?;
@@ -67,9 +65,7 @@ impl Market {
     pub(super) fn buy(&self, context: &mut Context<'_, '_>, units: u64) -> Outcome<u64> {
         let (value, point) =
             self.purchase_price(BPS).cost(units).zip(self.ask().cost(units)).ok_or(Code::Overflow)?;
-        if units == 0 {
-            return Err(Error::TradeTooSmall.into());
-        }
+        ensure(units != 0, Error::TradeTooSmall)?;
         let buyer = context.sender;
         self.post(context, LineKind::PointsBought, value, units)?;
         pay_income(context, &buyer, Some(self.program.merchant), point.saturating_sub(value))?;
@@ -81,7 +77,7 @@ impl Market {
 
 /// Fails with [`Error::Slippage.into()`] unless the limit of a trade `holds`.
 pub(crate) fn within_limit(holds: bool) -> Outcome {
-    if holds { Ok(()) } else { Err(Error::Slippage.into()) }
+    ensure(holds, Error::Slippage)
 }
 
 pub(super) fn change_rate(

@@ -80,9 +80,7 @@ impl Rate {
         {
             return Err(Error::SteepRateChange.into());
         }
-        if self.recent.len() >= MAX_CHANGES {
-            return Err(Error::TooManyRateChanges.into());
-        }
+        ensure(self.recent.len() < MAX_CHANGES, Error::TooManyRateChanges)?;
         self.next = Some(new);
         Ok(())
     }

@@ -34,9 +34,7 @@ pub(super) fn create(
     fingerprint: [u8; 32],
 ) -> Outcome {
     let merchant = members::active(context, &context.sender, Role::Merchant)?.account;
-    if program(context, &merchant).is_ok() {
-        return Err(Error::HasPoints.into());
-    }
+    ensure(program(context, &merchant).is_err(), Error::HasPoints)?;
     let rule = "points need a name of 1 to 32 bytes without control characters, and at most 8 decimals";
     require(context, is_text(&name, MAX_NAME) && decimals <= MAX_POINTS_DECIMALS, rule)?;
     let issuer = context.pot(ISSUER);

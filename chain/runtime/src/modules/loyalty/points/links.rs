@@ -74,9 +74,7 @@ pub(super) fn give_back(context: &mut Context<'_, '_>, merchant: &AccountId, uni
     let custody = context.pot(CUSTODY);
     let member = context.get(&LINKS, &(asset, account)).ok_or(Error::NoLink)?;
     Card::update(context, &mut program, &Customer::Member(member), |context, card| {
-        if card.account != Some(account) {
-            return Err(Error::NoLink.into());
-        }
+        ensure(card.account == Some(account), Error::NoLink)?;
         context.transfer((&account, &custody), asset, units)?;
         (card.balance, card.forwarded) = (add(card.balance, units)?, card.forwarded.saturating_sub(units));
         Ok(())

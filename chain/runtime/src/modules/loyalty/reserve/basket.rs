@@ -86,9 +86,7 @@ fn open(context: &Context<'_, '_>, merchant: &AccountId, needs_standing: bool) -
 /// Deposits the sender's points, and returns the POINT minted.
 pub(super) fn mint(context: &mut Context<'_, '_>, merchant: &AccountId, units: u64) -> Outcome<u64> {
     let (market, mut listing) = open(context, merchant, true)?;
-    if value(&market, &listing) < listing.minted {
-        return Err(Error::Underbacked.into());
-    }
+    ensure(value(&market, &listing) >= listing.minted, Error::Underbacked)?;
     let minted =
         market.price(BPS.saturating_sub(listing.haircut_bps.into())).proceeds(units).ok_or(Code::Overflow)?;
     if minted == 0 {

@@ -10,9 +10,7 @@ use crate::modules::prelude::*;
 use crate::point::{POINT, POINT_DECIMALS, point};
 
 pub(super) fn open(context: &mut Context<'_, '_>, symbol: String) -> Outcome {
-    if point(context).is_ok() {
-        return Err(Error::HasPoint.into());
-    }
+    ensure(point(context).is_err(), Error::HasPoint)?;
     let issuer = context.pot(ISSUER);
     let asset = context.create_asset("POINT".into(), POINT_DECIMALS, issuer).ok_or(Code::Overflow)?;
     context.set_terms(asset, &AssetTerms { symbol, cap: None, freezable: false })?;

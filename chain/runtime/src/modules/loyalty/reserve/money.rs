@@ -153,9 +153,7 @@ pub(super) fn remove(
 pub(super) fn decide(context: &mut Context<'_, '_>, id: u64, is_paid: bool) -> Outcome {
     let gateway = members::member(context, &context.sender)?;
     if is_paid && context.protocol() >= 4 {
-        if context.get(&PAID, &(gateway.id, id)).is_some() {
-            return Err(Error::AlreadyPaid.into());
-        }
+        ensure(context.get(&PAID, &(gateway.id, id)).is_none(), Error::AlreadyPaid)?;
         gateway.check(Role::Gateway)?;
         context.put(&PAID, &(gateway.id, id), &());
     }

@@ -120,9 +120,7 @@ pub(super) fn rule(
 ) -> Outcome {
     members::active(context, &ruling.arbiter, Role::Arbiter)?;
     let merchant = members::member(context, merchant)?;
-    if ruling.arbiter == merchant.account {
-        return Err(Error::OwnDispute.into());
-    }
+    ensure(ruling.arbiter != merchant.account, Error::OwnDispute)?;
     require(context, is_text(&ruling.reason, MAX_MEMO), REASON_RULE)?;
     let statement = unpaid(context, &merchant, period)
         .filter(|found| found.dispute.is_some())

@@ -21,9 +21,7 @@ pub(super) fn peer(context: &Context<'_, '_>, chain: &[u8; 32]) -> Outcome<Peer>
 }
 
 pub(super) fn connect(context: &mut Context<'_, '_>, mut peer: Peer, side: Side) -> Outcome {
-    if context.sender != council() {
-        return Err(Code::NotCouncil.into());
-    }
+    ensure(context.sender == council(), Code::NotCouncil)?;
     let mut all = context.get(&PEER_IDS, &()).unwrap_or_default();
     let mut link = link(context, &link(context, &peer.chain).peer);
     peer.chain = link.peer;
@@ -153,9 +151,7 @@ fn pay(context: &mut Context<'_, '_>, mut peer: Peer, to: &AccountId, units: u64
 }
 
 pub(super) fn claim(context: &mut Context<'_, '_>, peer: Peer, id: u64, proof: &[u8]) -> Outcome {
-    if context.get(&CLAIMED, &(peer.chain, id)).is_some() {
-        return Err(Error::TransferDone.into());
-    }
+    ensure(context.get(&CLAIMED, &(peer.chain, id)).is_none(), Error::TransferDone)?;
     let link = open_link(context, &peer)?;
     let at = Position(id.into());
     let key = if link.bound.is_some() { BOUND_OUTBOX.key(&at) } else { OUTBOX.key(&at) };
@@ -173,9 +169,7 @@ pub(super) fn claim(context: &mut Context<'_, '_>, peer: Peer, id: u64, proof: &
             && transfer.units > 0
     };
     let transfer = entry.filter(is_ours).ok_or(Error::NotCertified)?;
-    if context.time.0 > transfer.deadline_ms {
-        return Err(Error::TransferExpired.into());
-    }
+    ensure(context.time.0 <= transfer.deadline_ms, Error::TransferExpired)?;
     context.put(&CLAIMED, &(peer.chain, id), &());
     // A successor that began before protocol 4 knows only its own id.
     if link.trusted != peer.chain {

@@ -171,9 +171,7 @@ pub(super) fn pay(
 pub(super) fn vote(context: &mut Context<'_, '_>, id: &PurposeId, option: u8) -> Outcome {
     let mut purpose = open_purpose(context, id)?;
     let (pseudonym, enrolment) = session(context, id)?;
-    if enrolment.has_voted {
-        return Err(Error::AlreadyVoted.into());
-    }
+    ensure(!enrolment.has_voted, Error::AlreadyVoted)?;
     require(context, usize::from(option) < purpose.votes.len(), "the poll has no such option")?;
     purpose.votes.iter_mut().skip(option.into()).take(1).for_each(|votes| *votes = votes.saturating_add(1));
     context.put(&PURPOSES, id, &purpose);
