@@ -2,6 +2,7 @@
 //! check reported figures against what is really on disk, and to corrupt pieces.
 
 use std::collections::BTreeMap;
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 /// The record kinds that this reader handles.
@@ -11,6 +12,7 @@ const TOMBSTONE: u8 = 3;
 /// Size in bytes of a segment header, and of the record header that precedes a record's metadata.
 const SEGMENT_HEADER: usize = 64;
 const RECORD_HEADER: usize = 32;
+static ZEROS: [u8; 4096] = [0; 4096];
 
 /// A pool ID and a chunk ID.
 pub type Key = (u16, [u8; 32]);
@@ -31,9 +33,11 @@ pub struct Piece {
 impl Piece {
     /// Corrupts the piece by flipping a bit in its middle byte.
     pub fn rot(&self) {
-        let mut content = std::fs::read(&self.file).unwrap();
-        content[self.at + self.length as usize / 2] ^= 0x10;
-        std::fs::write(&self.file, content).unwrap();
+        let file = std::fs::File::options().read(true).write(true).open(&self.file).unwrap();
+        let middle = self.at as u64 + self.length / 2;
+        let mut byte = [0];
+        file.read_exact_at(&mut byte, middle).unwrap();
+        file.write_all_at(&[byte[0] ^ 0x10], middle).unwrap();
     }
 }
 
@@ -54,7 +58,8 @@ pub fn pieces(disk: &Path) -> BTreeMap<Key, Piece> {
         let mut at = SEGMENT_HEADER;
         while at + RECORD_HEADER <= content.len() {
             let Some((kind, meta, payload)) = record(&content, at, number) else {
-                at += 8;
+                // Most of a segment is preallocated space.
+                at += if content[at..].starts_with(&ZEROS) { ZEROS.len() } else { 8 };
                 continue;
             };
             let body = at + RECORD_HEADER + meta + 4;
