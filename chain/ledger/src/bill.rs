@@ -103,7 +103,7 @@ impl<'a> Bill<'a> {
         // Otherwise an exempt action could add any number of senders.
         let is_own = self.payer == self.unsigned.sender;
         let exemption =
-            if is_own { self.runtime.exemption(&self.unsigned.body) } else { allowance::Exemption::Never };
+            if is_own { self.runtime.exemption(self.unsigned) } else { allowance::Exemption::Never };
         allowance.after(units, exemption, self.now)
     }
 

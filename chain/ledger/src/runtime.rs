@@ -67,7 +67,7 @@ pub trait Runtime {
     }
 
     /// Whether an action can do without an allowance, from protocol 4 on.
-    fn exemption(&self, _body: &Body) -> Exemption {
+    fn exemption(&self, _unsigned: &Unsigned) -> Exemption {
         Exemption::Never
     }
 

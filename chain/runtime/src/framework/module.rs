@@ -169,6 +169,12 @@ pub(crate) trait Action: 'static {
         false
     }
 
+    /// The account that it pays on another chain. An exit to anyone but the sender needs an allowance, because each new
+    /// account has exemptions of its own.
+    fn remote_payee(&self) -> Option<AccountId> {
+        None
+    }
+
     /// Whether the action is an appointed duty whose growth the module bounds. It needs no allowance.
     fn is_appointed_duty(&self) -> bool {
         false

@@ -89,8 +89,9 @@ impl Runtime for Modules {
         action(body).is_some_and(|action| action.is_follow_up())
     }
 
-    fn exemption(&self, body: &Body) -> Exemption {
-        match action(body) {
+    fn exemption(&self, unsigned: &Unsigned) -> Exemption {
+        match action(&unsigned.body) {
+            Some(action) if action.remote_payee().is_some_and(|to| to != unsigned.sender) => Exemption::Never,
             Some(action) if action.is_follow_up() || action.is_appointed_duty() => Exemption::Always,
             Some(action) if action.is_exit() => Exemption::Daily,
             _ => Exemption::Never,

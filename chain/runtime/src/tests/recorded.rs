@@ -137,8 +137,8 @@ impl Runtime for Observed {
         Modules.is_follow_up(body)
     }
 
-    fn exemption(&self, body: &Body) -> wmall_ledger::Exemption {
-        Modules.exemption(body)
+    fn exemption(&self, unsigned: &Unsigned) -> wmall_ledger::Exemption {
+        Modules.exemption(unsigned)
     }
 
     fn migrations(&self, from: u16) -> Vec<Body> {

@@ -190,6 +190,10 @@ pub(super) fn take(context: &mut Context<'_, '_>, order: u64, step: Step) -> Out
     require(escrow.context, is_optional && note.is_empty() || is_text(&note, MAX_MEMO), rule)?;
     let has_return = escrow.lines.iter().any(|line| line.returning > 0);
     match step {
+        Step::Accept | Step::Ship { .. } if members::is_frozen(escrow.context, &escrow.order.buyer) => {
+            let reason = "the buyer is suspended; reject the order, or let it expire";
+            return Err(escrow.context.reject(Fault::Suspended, reason).into());
+        }
         Step::Accept => {
             escrow.context.appoint(escrow.order.buyer);
             escrow.wait(Accepted, &SHIP, note);

@@ -102,13 +102,7 @@ impl Module for Assets {
 
     fn run_due(due: Self::Due, context: &mut Context<'_, '_>) -> Outcome {
         let (asset, to, units) = due;
-        let to = if context.is_suspended(&context.sender)
-            || crate::members::is_suspended(context, &context.sender)
-        {
-            context.sender
-        } else {
-            to
-        };
+        let to = if crate::members::is_frozen(context, &context.sender) { context.sender } else { to };
         let pot = context.pot(SCHEDULED);
         context.transfer((&pot, &to), asset, units)?;
         move_cover(context, asset, context.sender, Some(to), units)

@@ -6,8 +6,8 @@ use super::action::{Event, NAME};
 use super::error::Error;
 use super::parameters::SPONSOR_QUOTA;
 use super::state::{
-    GRANTS, LAST_ID, LEFT_MS, MAX_MEMBER_NAME, MAX_STAFF, MEMBERS, Member, ROSTER, Right, Role, SPONSORED,
-    STAFF, Staff, Status,
+    GRANTS, IDLE_STAFF, LAST_ID, LEFT_MS, MAX_MEMBER_NAME, MAX_STAFF, MEMBERS, Member, ROSTER, Right, Role,
+    SPONSORED, STAFF, Staff, Status,
 };
 use crate::modules::prelude::*;
 
@@ -96,9 +96,33 @@ pub(super) fn sponsor(context: &mut Context<'_, '_>, account: &AccountId, units:
     Ok(())
 }
 
+fn has_idle_staff(context: &Context<'_, '_>, member: &Member) -> bool {
+    context.protocol() >= 4 && context.get(&IDLE_STAFF, &member.account).is_some()
+}
+
+/// Takes the permits of a suspended member's staff, and returns them when the suspension ends.
+fn update_staff_permits(context: &mut Context<'_, '_>, member: &Member) -> Outcome {
+    let change = match (member.status == Status::Suspended, has_idle_staff(context, member)) {
+        (true, false) => {
+            context.put(&IDLE_STAFF, &member.account, &true);
+            release_permit
+        }
+        (false, true) => {
+            context.delete(&IDLE_STAFF, &member.account);
+            grant_permit
+        }
+        _ => return Ok(()),
+    };
+    context
+        .scan(&STAFF, positions(member.id, 0), MAX_STAFF)
+        .iter()
+        .try_for_each(|(_, staff)| change(context, &staff.account))
+}
+
 fn save(context: &mut Context<'_, '_>, member: Member) -> Outcome {
     if context.protocol() >= 4 {
         enforce_status(context, &member)?;
+        update_staff_permits(context, &member)?;
     }
     context.put(&MEMBERS, &member.account, &member);
     emit(context, NAME, &Event::Member(member));
@@ -190,10 +214,15 @@ pub(super) fn dismiss(context: &mut Context<'_, '_>, merchant: &Member, account:
     )?;
     context.delete(&STAFF, &merchant.staff_position(&account));
     emit(context, NAME, &Event::Staff { merchant: merchant.account, account, right: None });
-    release_permit(context, &account)
+    if has_idle_staff(context, merchant) { Ok(()) } else { release_permit(context, &account) }
 }
 
 /// Whether an account is a suspended member's, even if the council has replaced its key. False before protocol 4.
 pub(crate) fn is_suspended(context: &Context<'_, '_>, account: &AccountId) -> bool {
     context.protocol() >= 4 && member(context, account).is_ok_and(|member| member.status == Status::Suspended)
+}
+
+/// Whether payments that an account has arranged must stop, because its key or its membership is suspended.
+pub(crate) fn is_frozen(context: &Context<'_, '_>, account: &AccountId) -> bool {
+    context.is_suspended(account) || is_suspended(context, account)
 }

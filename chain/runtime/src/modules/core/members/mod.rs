@@ -12,7 +12,7 @@ use wmall_ledger::council;
 pub use self::action::Act;
 use self::action::{Event, NAME};
 pub(crate) use self::error::Error;
-pub(crate) use self::execute::{active, authorize, inactive, is_suspended, member, spend};
+pub(crate) use self::execute::{active, authorize, inactive, is_frozen, is_suspended, member, spend};
 use self::execute::{admit, delegate, dismiss, set_status};
 use self::query::Query;
 pub use self::query::{Offices, offices};

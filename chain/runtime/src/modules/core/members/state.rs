@@ -20,6 +20,8 @@ pub(super) const LAST_ID: Table<(), u32> = Table::new(MEMBERS_MODULE, "last-id")
 pub(super) const STAFF: Table<Position, Staff> = Table::new(MEMBERS_MODULE, "staff");
 /// For each account with a permit from this module: the number of grants, and whether it had a permit before.
 pub(super) const GRANTS: Table<AccountId, (u32, bool)> = Table::new(MEMBERS_MODULE, "grants");
+/// The suspended members whose staff have lost their permits.
+pub(super) const IDLE_STAFF: Table<AccountId, bool> = Table::new(MEMBERS_MODULE, "idle_staff");
 
 /// A kind of business.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]

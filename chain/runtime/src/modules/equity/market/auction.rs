@@ -84,11 +84,10 @@ fn settle(
 pub(super) fn run(context: &mut Context<'_, '_>, asset: AssetId) -> Outcome {
     let mut pair = Pair { auction_ms: None, ..Pair::load(context, asset)? };
     let sides = [Side::Buy, Side::Sell].map(|side| context.scan(&ORDERS, side_of(asset, side), MAX_SIDE));
-    let open = sides
-        .into_iter()
-        .flatten()
-        .map(|(_, order)| order)
-        .filter(|order| context.time.0 < order.until_ms && !context.is_suspended(&order.owner));
+    let open =
+        sides.into_iter().flatten().map(|(_, order)| order).filter(|order| {
+            context.time.0 < order.until_ms && !crate::members::is_frozen(context, &order.owner)
+        });
     let orders = Vec::from_iter(open);
     let quote = |order: &Order| {
         let terms = order.terms;

@@ -3,6 +3,7 @@
 use super::action::Quantity;
 use super::error::Error;
 use crate::modules::prelude::*;
+use crate::settlement::move_cover;
 
 pub(super) fn swap(
     context: &mut Context<'_, '_>,
@@ -18,5 +19,7 @@ pub(super) fn swap(
         return Err(Error::SwapNotSigned.into());
     }
     context.transfer((&sender, &with), give.asset, give.units)?;
-    Ok(context.transfer((&with, &sender), take.asset, take.units)?)
+    context.transfer((&with, &sender), take.asset, take.units)?;
+    move_cover(context, give.asset, sender, Some(with), give.units)?;
+    move_cover(context, take.asset, with, Some(sender), take.units)
 }

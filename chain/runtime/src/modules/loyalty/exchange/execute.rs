@@ -7,6 +7,7 @@ use super::parameters::{DELAY, FEE, MAX_CHANGE, MAX_VALIDITY, SPREAD};
 use super::rate::{FeeMode, PRICES, Posted, RATES, Rate};
 use crate::members::{self, Right};
 use crate::modules::prelude::*;
+use crate::point::in_point;
 use crate::points;
 use crate::settlement::{self, LineKind, Posting, check_standing};
 use crate::wmall::pay_income;
@@ -45,8 +46,18 @@ impl Market {
 
     /// Sells the sender's points, and returns the proceeds. It emits no event, so that the mall can use it.
     pub(crate) fn take(&self, context: &mut Context<'_, '_>, units: u64) -> Outcome<u64> {
-        let (value, point) =
-            self.price(BPS).proceeds(units).zip(self.bid().proceeds(units)).ok_or(Code::Overflow)?;
+        let mut value = self.price(BPS).proceeds(units).ok_or(Code::Overflow)?;
+        let mut point = self.bid().proceeds(units).ok_or(Code::Overflow)?;
+        if let Some(paid) = settlement::refund_instead(context, self, units, value)? {
+            point = portion(point, paid, value);
+            value = paid;
+            // The seller sees this if the lower price breaks its limit.
+            let reason = format!(
+                "the merchant's deposit can only return the purchase price, {}; allow more slippage to accept it",
+                in_point(&point)
+            );
+            context.reject((), reason);
+        }
         ensure(point != 0, Error::TradeTooSmall)?;
         let seller = context.sender;
         context.burn(&seller, self.program.asset, units)?;
@@ -75,7 +86,7 @@ impl Market {
     }
 }
 
-/// Fails with [`Error::Slippage.into()`] unless the limit of a trade `holds`.
+/// Fails with [`Error::Slippage`] unless the limit of a trade `holds`.
 pub(crate) fn within_limit(holds: bool) -> Outcome {
     ensure(holds, Error::Slippage)
 }

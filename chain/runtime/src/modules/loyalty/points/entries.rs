@@ -120,7 +120,7 @@ pub(super) fn apply(
         _ => false,
     };
     let before = if context.protocol() >= 4 { Some(context.supply(asset)?) } else { None };
-    let debt = Card::update(context, program, &customer, |context, card| {
+    let card = Card::update(context, program, &customer, |context, card| {
         match change {
             _ if is_pending => {}
             Change::Award { .. } => award(context, card, asset, customer, units)?,
@@ -130,10 +130,15 @@ pub(super) fn apply(
             }
             Change::Redeem { .. } => {}
         }
-        Ok(card.debt)
+        Ok(*card)
     })?;
     if let Some(before) = before {
         let moved = context.supply(asset)?.abs_diff(before);
+        let wallet = if let Customer::Account(account) = customer { Some(account) } else { card.account };
+        if let Some(wallet) = wallet.filter(|_| !matches!(change, Change::Award { .. })) {
+            let left = context.holding(&wallet, asset).balance.saturating_add(card.balance);
+            crate::settlement::trim_cover(context, program.merchant, wallet, moved, left)?;
+        }
         Totals::update(context, &program.merchant, |totals| {
             let total = match change {
                 Change::Award { .. } => &mut totals.awarded,
@@ -143,7 +148,7 @@ pub(super) fn apply(
             *total = total.wrapping_add(moved);
         });
     }
-    emit(context, NAME, &Event::Recorded { asset, customer, units, debt });
+    emit(context, NAME, &Event::Recorded { asset, customer, units, debt: card.debt });
     Ok((customer, units))
 }
 

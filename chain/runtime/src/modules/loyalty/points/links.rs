@@ -66,7 +66,7 @@ pub(super) fn accept(context: &mut Context<'_, '_>, merchant: &AccountId) -> Out
     Ok(())
 }
 
-/// Moves points from the sender back to its member number.
+/// Moves points from the sender back to its member number. Bought points keep their cover.
 pub(super) fn give_back(context: &mut Context<'_, '_>, merchant: &AccountId, units: u64) -> Outcome {
     let mut program = program(context, merchant)?;
     let account = context.sender;
@@ -80,5 +80,5 @@ pub(super) fn give_back(context: &mut Context<'_, '_>, merchant: &AccountId, uni
         Ok(())
     })?;
     context.put(&PROGRAMS, merchant, &program);
-    crate::settlement::release_cover(context, merchant, units)
+    Ok(())
 }

@@ -126,19 +126,18 @@ pub(super) fn redeem(context: &mut Context<'_, '_>, merchant: &AccountId, units:
     pay_fee(context, &sender, cost.saturating_sub(burnt))?;
     context.transfer((&pot, &sender), listing.asset, units)?;
     context.put(&BASKET, &Position(listing.asset.0.into()), &listing);
-    Ok(cost)
+    settlement::add_cover(context, *merchant, units, burnt).map(|()| cost)
 }
 
 /// Returns what the merchant's deposit can pay for a listing, at most its value at the rate. If the merchant is not in
-/// good standing, all its holders are expected to sell, so the basket counts only its share.
+/// good standing, all its holders are expected to sell, so the basket counts only its share until the claim period ends.
 fn covered_value(state: &impl Source, market: &Market, listing: &Listing, now_ms: u64) -> Read<u64> {
     let Some(member) = state.entry(&MEMBERS, &listing.merchant)? else { return Ok(0) };
     let deposit = state.entry(&DEPOSITS, &Position(member.id.into()))?;
-    let mut funds = deposit
-        .as_ref()
-        .map_or(0, |deposit| deposit.open.closing)
-        .saturating_sub(settlement::reserved(state, market)?);
-    if settlement::obstacle(&member, deposit.as_ref(), now_ms).is_some() {
+    let mut funds = settlement::unreserved(state, market, now_ms)?;
+    if settlement::obstacle(&member, deposit.as_ref(), now_ms).is_some()
+        && !settlement::has_wound_down(state, &member.account, now_ms)?
+    {
         let (sold, received) = state.entry(&LIQUIDATED, &listing.asset)?.unwrap_or_default();
         let [own, all] =
             [listing.points, state.supply(listing.asset)?].map(|points| points.saturating_add(sold));

@@ -17,6 +17,10 @@ pub(super) const WITHDRAWALS: Table<Position, Withdrawal> = Table::new(RESERVE_M
 /// The recipient and the amount of each attestation, and the time until which its gateway can correct it.
 const ATTESTATIONS: Table<(AccountId, String), (AccountId, u64, u64)> =
     Table::new(RESERVE_MODULE, "attestations");
+/// The gateway to which a revoked gateway's money last moved.
+const HEIRS: Table<AccountId, AccountId> = Table::new(RESERVE_MODULE, "heirs");
+/// The most moves that a correction follows.
+const MAX_MOVES: usize = 8;
 /// The POINT that holders burnt before protocol 4. Its backing remains.
 pub(super) const BURNT: Table<(), u64> = Table::new(RESERVE_MODULE, "burnt");
 /// The withdrawals that each gateway has paid, so that a retry can tell them from expired ones. Needs protocol 4.
@@ -174,17 +178,14 @@ pub fn withdrawal_fee(units: u64, rate_bps: u64) -> u64 {
     u128::from(units).saturating_mul(rate_bps.into()).div_ceil(BPS.into()).try_into().unwrap_or(u64::MAX)
 }
 
-/// Lowers a gateway's attested money, except what open withdrawals need.
-fn lower(context: &mut Context<'_, '_>, gateway: &AccountId, units: u64) -> Outcome {
+/// Lowers a gateway's attested money by up to `units`, except what open withdrawals need. Returns the remainder.
+fn lower(context: &mut Context<'_, '_>, gateway: &AccountId, units: u64) -> Outcome<u64> {
     let at = Position(members::member(context, gateway)?.id.into());
     let mut gateway = context.get(&GATEWAYS, &at).ok_or(Error::NotAttested)?;
-    gateway.attested = gateway
-        .attested
-        .checked_sub(units)
-        .filter(|left| *left >= gateway.pending)
-        .ok_or(Error::NotAttested)?;
+    let taken = units.min(gateway.attested.saturating_sub(gateway.pending));
+    gateway.attested = gateway.attested.saturating_sub(taken);
     context.put(&GATEWAYS, &at, &gateway);
-    Ok(())
+    Ok(units.saturating_sub(taken))
 }
 
 pub(super) fn correct(
@@ -211,7 +212,11 @@ pub(super) fn correct(
         context.pot(ISSUER);
         context.reclaim(&holder, point(context)?, excess)?;
         context.put(&ATTESTATIONS, &key, &(holder, units, until_ms));
-        lower(context, &gateway, excess)?;
+        let moves = if sender == wmall_ledger::council() { MAX_MOVES } else { 0 };
+        let heirs = std::iter::successors(context.get(&HEIRS, &gateway), |heir| context.get(&HEIRS, heir));
+        let liable = Vec::from_iter([gateway].into_iter().chain(heirs.take(moves)));
+        let left = liable.iter().try_fold(excess, |left, gateway| lower(context, gateway, left))?;
+        ensure(left == 0, Error::NotAttested)?;
     }
     Ok(())
 }
@@ -227,7 +232,8 @@ pub(super) fn move_money(
         members::member(context, from)?.status == Status::Revoked,
         "only a revoked gateway's money can be moved",
     )?;
-    lower(context, from, units)?;
+    ensure(lower(context, from, units)? == 0, Error::NotAttested)?;
+    context.put(&HEIRS, from, &to);
     let mut gateway = active(context, to)?;
     gateway.attested = add(gateway.attested, units)?;
     context.put(&GATEWAYS, &Position(gateway.id.into()), &gateway);

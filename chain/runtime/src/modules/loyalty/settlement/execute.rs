@@ -1,6 +1,7 @@
 //! Executes the actions of the settlement module.
 
 use super::error::Error;
+use super::liability::{BOUGHT, Lot};
 use super::parameters::ARBITRATION;
 use super::periods::{self, Event, NAME, load, save, transfer};
 use super::sales::Sale;
@@ -31,6 +32,7 @@ pub(super) enum Request {
     Post(Posting),
     Sale(Sale),
     Spent { merchant: AccountId, from: AccountId, to: Option<AccountId>, points: u64 },
+    Bought { merchant: AccountId, lot: Lot },
 }
 
 /// Makes a movement, and adds it to the merchant's open statement. The calling module must be in [`POSTERS`](super::POSTERS).
@@ -153,9 +155,36 @@ pub(crate) fn move_cover(
 ) -> Outcome {
     let merchant =
         if context.protocol() >= 4 { context.get(&MERCHANTS, &Position(asset.0.into())) } else { None };
-    let bought =
-        merchant.filter(|merchant| context.get(&super::liability::BOUGHT, &(*merchant, from)).is_some());
+    let bought = merchant.filter(|merchant| context.get(&BOUGHT, &(*merchant, from)).is_some());
     bought.map_or(Ok(()), |merchant| {
         call(context, SETTLEMENT_MODULE, &Request::Spent { merchant, from, to, points })
     })
+}
+
+/// Reports that the sender has bought points from the basket.
+pub(crate) fn add_cover(
+    context: &mut Context<'_, '_>,
+    merchant: AccountId,
+    points: u64,
+    paid: u64,
+) -> Outcome {
+    if context.protocol() < 4 || paid == 0 {
+        return Ok(());
+    }
+    call(context, SETTLEMENT_MODULE, &Request::Bought { merchant, lot: Lot { points, paid } })
+}
+
+/// Reports that a till has burnt points of `from`, which has `left` now. Its awarded points count as burnt first.
+pub(crate) fn trim_cover(
+    context: &mut Context<'_, '_>,
+    merchant: AccountId,
+    from: AccountId,
+    burnt: u64,
+    left: u64,
+) -> Outcome {
+    match context.get(&BOUGHT, &(merchant, from)).map_or(0, |lot| lot.points.saturating_sub(left).min(burnt))
+    {
+        0 => Ok(()),
+        points => call(context, SETTLEMENT_MODULE, &Request::Spent { merchant, from, to: None, points }),
+    }
 }

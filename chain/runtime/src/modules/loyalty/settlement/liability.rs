@@ -1,7 +1,7 @@
 //! What a merchant owes for its outstanding points, and how much of that its deposit must cover. Needs protocol 4.
 //!
 //! Bought points are covered in full, at least with what was paid for them. Other sales cannot use that part of the
-//! deposit. The cover belongs to the buyer, and follows transfers and captured holds.
+//! deposit. The cover belongs to the buyer, and follows transfers, swaps and captured holds.
 
 use super::error::Error;
 use super::parameters::{CLAIM, COVER};
@@ -10,7 +10,7 @@ use crate::exchange::Market;
 use crate::members::{LEFT_MS, MEMBERS, Member};
 use crate::modules::prelude::*;
 use crate::points::{PROGRAMS, TOTALS, Totals};
-use crate::reserve::BASKET;
+use crate::reserve::{BASKET, basket_account};
 
 /// The liability at the end of each closed statement, at the statement's position.
 pub const LIABILITIES: Table<Position, Liability> = Table::new(SETTLEMENT_MODULE, "liabilities");
@@ -23,8 +23,8 @@ const INHERITED_PERIODS: u32 = 36;
 /// Bought points, and the POINT that was paid for them.
 #[derive(Clone, Copy, Default, Encode, Decode)]
 pub(super) struct Lot {
-    points: u64,
-    paid: u64,
+    pub(super) points: u64,
+    pub(super) paid: u64,
 }
 
 impl Lot {
@@ -134,6 +134,18 @@ impl Liability {
     }
 }
 
+/// Returns the end of the claim period, if the merchant has left.
+fn claim_until_ms(state: &impl Source, merchant: &AccountId) -> Read<Option<u64>> {
+    let Some(left_ms) = state.entry(&LEFT_MS, merchant)? else { return Ok(None) };
+    let released_ms = state.entry(&TOTALS, merchant)?.unwrap_or_default().last_release_ms;
+    Ok(Some(left_ms.max(released_ms).saturating_add(state.value(&CLAIM)?.saturating_mul(1000))))
+}
+
+/// Whether the merchant's claim period has ended, after which its deposit covers only the basket.
+pub(crate) fn has_wound_down(state: &impl Source, merchant: &AccountId, now_ms: u64) -> Read<bool> {
+    Ok(claim_until_ms(state, merchant)?.is_some_and(|until_ms| until_ms <= now_ms))
+}
+
 /// Returns the liability of the open statement.
 pub(super) fn liability(state: &impl Source, merchant: &AccountId, now_ms: u64) -> Read<Liability> {
     let Some(program) = state.entry(&PROGRAMS, merchant)? else { return Ok(Liability::default()) };
@@ -148,10 +160,7 @@ pub(super) fn liability(state: &impl Source, merchant: &AccountId, now_ms: u64) 
     let opening = opening.unwrap_or(accounted.saturating_sub(sum([awarded, bought])) as u64);
     let burnt = sum([opening, awarded, bought]).saturating_sub(accounted) as u64;
 
-    let claim_ms = state.value(&CLAIM)?.saturating_mul(1000);
-    let claim_until_ms = state
-        .entry(&LEFT_MS, merchant)?
-        .map(|left_ms| left_ms.max(totals.last_release_ms).saturating_add(claim_ms));
+    let claim_until_ms = claim_until_ms(state, merchant)?;
     let owed = closing.saturating_add(totals.pending);
     let (in_basket, minted) = state
         .entry(&BASKET, &Position(program.asset.0.into()))?
@@ -192,9 +201,63 @@ pub(super) fn cover(context: &Context<'_, '_>, merchant: &Member) -> Outcome<u64
 }
 
 /// Returns the part of a deposit that only the buyers of points can sell against.
-pub(crate) fn reserved(state: &impl Source, market: &Market) -> Read<u64> {
+fn reserved(state: &impl Source, market: &Market) -> Read<u64> {
     let covered = state.entry(&BOOKS, &market.program.merchant)?.unwrap_or_default().covered;
     Ok(market.with_fee(covered.part(state.supply(market.program.asset)?).paid))
+}
+
+/// Returns the part of a deposit that is not reserved for the buyers of points.
+pub(crate) fn unreserved(state: &impl Source, market: &Market, now_ms: u64) -> Read<u64> {
+    let merchant = &market.program.merchant;
+    let id = state.entry(&MEMBERS, merchant)?.map_or(0, |member| member.id);
+    let balance = state.entry(&DEPOSITS, &Position(id.into()))?.map_or(0, |deposit| deposit.open.closing);
+    Ok(if has_wound_down(state, merchant, now_ms)? {
+        balance
+    } else {
+        balance.saturating_sub(reserved(state, market)?)
+    })
+}
+
+/// Returns what the sender paid for `points`, if it bought them all and the deposit cannot pay their higher `value`.
+pub(crate) fn refund_instead(
+    context: &Context<'_, '_>,
+    market: &Market,
+    points: u64,
+    value: u64,
+) -> Outcome<Option<u64>> {
+    let own = if context.protocol() >= 4 {
+        context.get(&BOUGHT, &(market.program.merchant, context.sender))
+    } else {
+        None
+    };
+    let Some(Lot { paid, .. }) = own.filter(|own| own.points >= points).map(|own| own.part(points)) else {
+        return Ok(None);
+    };
+    let gain = market.with_fee(value.saturating_sub(paid));
+    Ok((gain > 0 && gain > unreserved(context, market, context.time.0)?).then_some(paid))
+}
+
+/// Covers points that the sender has bought from the basket. The deposit received nothing for them, so their cover is
+/// limited to its unreserved part.
+pub(super) fn adopt(context: &mut Context<'_, '_>, merchant: &AccountId, mut lot: Lot) -> Outcome {
+    let market = Market::open(context, merchant, false)?;
+    let free = unreserved(context, &market, context.time.0)?;
+    lot = lot.part(portion(lot.points, free.min(market.with_fee(lot.paid)), market.with_fee(lot.paid)));
+    change_bought(context, merchant, context.sender, lot, u64::saturating_add)
+}
+
+/// Fails if a trade leaves the deposit with less than it keeps for others. A sale that `is_covered` uses the seller's own part.
+fn check_kept(context: &Context<'_, '_>, merchant: &AccountId, balance: u64, is_covered: bool) -> Outcome {
+    let now_ms = context.time.0;
+    let kept = match has_wound_down(context, merchant, now_ms)? {
+        true if context.sender == basket_account() => 0,
+        true => liability(context, merchant, now_ms)?.cover,
+        false if is_covered => 0,
+        false => {
+            Market::read(context, merchant, now_ms)?.map_or(Ok(0), |market| reserved(context, &market))?
+        }
+    };
+    ensure(balance >= kept, Error::EmptyDeposit)
 }
 
 /// Adds a lot to an account's bought points, or subtracts it.
@@ -244,15 +307,14 @@ pub(super) fn count_trade(
     if kind == LineKind::PointsBought {
         let book = Book::of(context, merchant)?;
         context.put(&BOOKS, merchant, &Book { bought: book.bought.saturating_add(points), ..book });
-        return change_bought(context, merchant, context.sender, Lot { points, paid }, u64::saturating_add);
+        change_bought(context, merchant, context.sender, Lot { points, paid }, u64::saturating_add)?;
+        let reason =
+            "the merchant's deposit cannot pay the fees on buying these points and selling them back";
+        return check_kept(context, merchant, balance, false)
+            .map_err(|failure| context.reject(failure, reason));
     }
     let uncovered = paid.saturating_sub(pass_on(context, merchant, context.sender, None, points)?.paid);
-    if uncovered > 0
-        && let Some(market) = Market::read(context, merchant, context.time.0)?
-        && balance < reserved(context, &market)?
-    {
-        return Err(Error::EmptyDeposit.into());
-    }
+    check_kept(context, merchant, balance, uncovered == 0)?;
     let book = Book::of(context, merchant)?;
     context.put(
         &BOOKS,

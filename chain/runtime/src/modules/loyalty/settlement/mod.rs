@@ -13,10 +13,12 @@ mod state;
 pub use self::action::Act;
 use self::error::Error;
 pub use self::execute::obstacle;
-pub(crate) use self::execute::{Posting, check_standing, move_cover, post, record_sale, release_cover};
+pub(crate) use self::execute::{
+    Posting, add_cover, check_standing, move_cover, post, record_sale, release_cover, trim_cover,
+};
 use self::execute::{Request, deposit, dispute, rule, unpaid, withdraw};
-pub(crate) use self::liability::reserved;
 pub use self::liability::{LIABILITIES, Liability};
+pub(crate) use self::liability::{has_wound_down, refund_instead, unreserved};
 use self::periods::{Due, Event, load, save, transfer};
 use self::query::Query;
 pub use self::query::overdue;
@@ -95,11 +97,17 @@ impl Module for Settlement {
                 return Ok(());
             }
             Request::Spent { merchant, from, to, points }
-                if [ASSETS_MODULE, PAYMENTS_MODULE, POINTS_MODULE, RESERVE_MODULE].contains(&caller) =>
+                if [ASSETS_MODULE, MARKET_MODULE, PAYMENTS_MODULE, POINTS_MODULE, RESERVE_MODULE]
+                    .contains(&caller) =>
             {
                 return liability::pass_on(context, &merchant, from, to, points).map(drop);
             }
-            Request::Sale(_) | Request::Spent { .. } => return Err(Fault::Forbidden.into()),
+            Request::Bought { merchant, lot } if caller == RESERVE_MODULE => {
+                return liability::adopt(context, &merchant, lot);
+            }
+            Request::Sale(_) | Request::Spent { .. } | Request::Bought { .. } => {
+                return Err(Fault::Forbidden.into());
+            }
         };
         if !POSTERS.contains(&caller) || !kind.is_net() || kind == LineKind::Fee {
             return Err(Fault::Forbidden.into());

@@ -186,6 +186,10 @@ impl Action for Act {
         matches!(self, Self::Send { .. })
     }
 
+    fn remote_payee(&self) -> Option<AccountId> {
+        if let Self::Send { to, .. } = self { Some(*to) } else { None }
+    }
+
     fn is_appointed_duty(&self) -> bool {
         matches!(self, Self::Follow { .. })
     }

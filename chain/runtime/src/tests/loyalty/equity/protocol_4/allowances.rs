@@ -77,3 +77,21 @@ fn work_costs_allowance_and_fees_also_if_the_transaction_fails() {
         assert_eq!(chain.one(signed(unsigned, &[ALICE])), Ok(expected));
     }
 }
+
+#[test]
+fn a_bridge_is_exempt_only_towards_the_senders_own_address() {
+    use crate::channels::{Act as Bridge, Side::Lock};
+    let mut chain = restricted().with("ledger.allowance", 0);
+    let peer = [1; 32];
+    chain.ok(
+        COUNCIL,
+        Bridge::Connect { peer, epoch: 0, validators: SEATS.map(public).into(), side: Lock { asset: POINT } }
+            .body(),
+    );
+    chain.ok(GATEWAY, attest(CAROL, 9000, "in"));
+    let send = |to| {
+        Bridge::Send { peer, to: account(to), units: 1, timeout_ms: DAY, reference: String::new() }.body()
+    };
+    chain.fails(CAROL, send(DAVE), "no_allowance");
+    chain.ok(CAROL, send(CAROL));
+}

@@ -119,7 +119,14 @@ fn neither_a_new_rate_nor_a_gift_uncovers_bought_points() {
     chain.copy().ok(CAROL, sell(TEA, 1000));
     chain.ok(TEA, set_rate(TEA, PRICES[0] * 6 / 5, DAY));
     chain.pass(HOUR);
-    chain.fails(BOB, sell(TEA, 6000), "empty_deposit");
+    chain.ok(BOB, sell(TEA, 6000));
+    assert_eq!(
+        chain.has(BOB, POINT),
+        FUNDS,
+        "the deposit returns the purchase price if it cannot pay the rise"
+    );
+    chain.ok(CAROL, sell(TEA, 1000));
+    assert_eq!(chain.has(CAROL, POINT), 120_000);
 }
 
 #[test]
@@ -156,4 +163,70 @@ fn cover_follows_scheduled_transfers_and_captured_holds() {
     chain.ok(DAVE, Payment::Capture { hold: 1, units: 4000 }.body());
     chain.ok(CAROL, sell(TEA, 4000));
     chain.ok(DAVE, sell(TEA, 4000));
+}
+
+#[test]
+fn fees_on_other_trades_do_not_uncover_bought_points() {
+    let mut chain = Chain::consortium().upgraded();
+    chain.ok(ALICE, buy(TEA, 3000));
+    for _ in 0..20 {
+        if chain.code(BOB, buy(TEA, 9000)) == 0 {
+            chain.ok(BOB, sell(TEA, 9000));
+        }
+    }
+    chain.fails(BOB, buy(TEA, 9000), "empty_deposit");
+    chain.ok(ALICE, sell(TEA, 3000));
+}
+
+#[test]
+fn cover_follows_a_swap_and_lasts_until_a_card_spends_the_points() {
+    let mut chain = Chain::consortium().upgraded();
+    chain.ok(TEA, award(TEA, "other", wallet(DAVE), 9000));
+    chain.ok(ALICE, buy(TEA, 5000));
+    let give = market::Quantity { asset: asset(TEA), units: 5000 };
+    let take = market::Quantity { asset: POINT, units: 1 };
+    assert_eq!(
+        chain.jointly(
+            &[ALICE, BOB],
+            Market::Swap { with: account(BOB), give, take, reference: String::new() }.body()
+        ),
+        0
+    );
+    chain.copy().ok(BOB, sell(TEA, 5000));
+    chain.ok(TEA, offer(TEA, 1, BOB));
+    chain.ok(BOB, accept(TEA));
+    chain.ok(BOB, Points::Return { merchant: account(TEA), units: 5000, reference: String::new() }.body());
+    chain.fails(DAVE, sell(TEA, 2000), "empty_deposit");
+    chain.ok(TEA, record(TEA, "lunch", Change::Redeem { member: MemberId([1; 16]), units: 2000 }));
+    chain.ok(DAVE, sell(TEA, 2000));
+    [accept(TEA), sell(TEA, 3000)].into_iter().for_each(|body| chain.ok(BOB, body));
+}
+
+#[test]
+fn points_bought_from_the_basket_take_over_its_cover() {
+    let mut chain = Chain::consortium().upgraded();
+    chain.ok(TEA, award(TEA, "gift", wallet(CAROL), 750));
+    chain.ok(CAROL, mint(TEA, 250));
+    chain.ok(
+        BOB,
+        Reserve::Redeem { merchant: account(TEA), units: 200, limit: FUNDS, reference: String::new() }.body(),
+    );
+    chain.fails(CAROL, sell(TEA, 500), "empty_deposit");
+    chain.ok(BOB, sell(TEA, 200));
+}
+
+#[test]
+fn after_the_claim_period_only_the_basket_reaches_its_cover() {
+    let mut chain = Chain::consortium().upgraded();
+    chain.ok(TEA, award(TEA, "gift", wallet(CAROL), 250));
+    chain.ok(CAROL, mint(TEA, 250));
+    chain.ok(ALICE, buy(TEA, 300));
+    chain.ok(TEA, Membership::Leave.body());
+    (0..7).for_each(|_| chain.pass(30 * DAY));
+    if let excess @ 1.. = chain.deposit(TEA).open.closing - 20_000 {
+        chain.ok(TEA, take_excess(TEA, excess));
+    }
+    chain.fails(ALICE, sell(TEA, 100), "empty_deposit");
+    chain.ok(BOB, Reserve::Liquidate { merchant: account(TEA) }.body());
+    assert!(chain.deposit(TEA).open.closing < 200);
 }

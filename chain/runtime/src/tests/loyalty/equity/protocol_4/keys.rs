@@ -175,3 +175,55 @@ fn a_suspended_seat_sends_only_free_system_transactions() {
     }
     chain.fails(seat, duty, "Suspended");
 }
+
+#[test]
+fn a_thiefs_market_orders_stay_idle_under_the_new_key() {
+    let mut chain = Chain::listed(&[TEA]).upgraded().with("recovery.delay_s", 1);
+    chain.ok(TEA, place(terms(Side::Sell, 100, 100)));
+    [set_status(TEA, Status::Suspended), recover(TEA, NEW_KEY)]
+        .into_iter()
+        .for_each(|body| chain.ok(COUNCIL, body));
+    chain.pass(MINUTE);
+    assert_eq!(chain.outcome(TEA, NEW_KEY, transfer(BOB, 1)), "ok");
+    chain.ok(ALICE, place(terms(Side::Buy, 100, 100)));
+    chain.pass(MINUTE);
+    assert_eq!(chain.has(ALICE, WMALL), 0);
+}
+
+#[test]
+fn the_order_of_a_suspended_buyer_cannot_be_shipped() {
+    let mut chain = Chain::with_shops().upgraded();
+    chain.ok(COUNCIL, admit(ALICE, Role::Holder));
+    chain.ok(ALICE, order(purchase(&[("mug", 1)])));
+    chain.ok(TEA, step(1, crate::mall::Step::Accept));
+    chain.ok(COUNCIL, set_status(ALICE, Status::Suspended));
+    chain.fails(TEA, step(1, ship()), "suspended");
+    chain.pass(30 * DAY);
+    assert_eq!(chain.has(ALICE, POINT), FUNDS);
+}
+
+#[test]
+fn staff_have_no_permit_from_a_suspended_merchant() {
+    let mut chain = Chain::consortium().upgraded();
+    for (merchant, staff) in [(TEA, CAROL), (TEA, DAVE), (NOODLE, DAVE)] {
+        chain.ok(merchant, hire(staff, Right::Till, 0));
+    }
+    for status in [Status::Suspended, Status::Suspended, Status::Active, Status::Suspended, Status::Revoked] {
+        chain.ok(COUNCIL, set_status(TEA, status));
+        let has_permit =
+            |who| Reader(&chain.state).get(&wmall_ledger::PERMITS, &account(who)).unwrap().is_some();
+        assert_eq!([CAROL, DAVE].map(has_permit), [status == Status::Active, true]);
+    }
+}
+
+#[test]
+fn the_council_corrects_an_attestation_whose_money_has_moved() {
+    let mut chain = Chain::consortium().upgraded();
+    chain.ok(COUNCIL, admit(DAVE, Role::Gateway));
+    chain.ok(DAVE, attest(CAROL, 9000, "false"));
+    chain.ok(COUNCIL, set_status(DAVE, Status::Revoked));
+    chain.ok(COUNCIL, Reserve::Move { from: account(DAVE), to: account(GATEWAY), units: 8000 }.body());
+    chain
+        .ok(COUNCIL, Reserve::Correct { gateway: account(DAVE), reference: "false".into(), units: 5 }.body());
+    assert_eq!(chain.has(CAROL, POINT), 5);
+}
