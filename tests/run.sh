@@ -3,7 +3,8 @@
 #
 # A test belongs to `test` unless it has `#[ignore = "TIER: reason"]`. Each cluster test is a job, and so is each
 # crate's set of unit tests. Cluster tests mostly wait, so WMALL_LANES jobs (default 4) run concurrently.
-# WMALL_SHARE=I/N selects every Nth test of `soak`, from the Ith on. WMALL_BIN replaces the program under test.
+# WMALL_SHARE=I/N selects every Nth test of `soak` and `real`, from the Ith on, except those that are `too long for CI`.
+# WMALL_BIN replaces the program under test.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 target=$PWD/target
@@ -64,7 +65,8 @@ SECONDS=0
 # The longest jobs start first, so that the workers finish at about the same time.
 list_jobs | LC_ALL=C sort | awk -F '\t' -v share="${WMALL_SHARE:-0/1}" '
   BEGIN { split(share, part, "/") }
-  $2 == "soak" && soaks++ % part[2] != part[1] % part[2] { next }
+  part[2] > 1 && $3 ~ /^too long for CI/ { next }
+  ($2 == "soak" || $2 == "real") && shared++ % part[2] != part[1] % part[2] { next }
   { print ($2 != "test" || $1 ~ /^(archive|crash|upgrade|capacity|releases|wmall_(chain|chain_runtime|state)$)/ ? 0 : 1) "\t" $0 }' \
   | sort -s -k1,1n | cut -f2- >"$logs/jobs"
 test -s "$logs/jobs" || { echo "no test of $tiers matches '$pattern'; docs/testing.md explains names and tiers" >&2; exit 2; }

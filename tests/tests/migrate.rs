@@ -144,7 +144,7 @@ impl Drop for OldDevnet {
 }
 
 #[test]
-#[ignore = "soak: builds the first release"]
+#[ignore = "soak: too long for CI; builds the first release"]
 fn a_cluster_of_the_real_first_release_is_migrated_despite_kills() {
     let Some(release) = built_release(FORMAT_1) else { return };
     let cluster = new_cluster();

@@ -184,7 +184,7 @@ fn a_cluster_of_0_2_0_is_upgraded_under_load() {
 }
 
 #[test]
-#[ignore = "soak: builds an earlier release"]
+#[ignore = "soak: too long for CI; builds an earlier release"]
 fn a_cluster_of_format_2_is_upgraded_under_load() {
     let Some(release) = built_release(FORMAT_2) else { return };
     under_load(FIRST_RULES, |cluster, goes_on| {
