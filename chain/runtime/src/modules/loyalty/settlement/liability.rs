@@ -246,7 +246,7 @@ pub(super) fn adopt(context: &mut Context<'_, '_>, merchant: &AccountId, mut lot
     change_bought(context, merchant, context.sender, lot, u64::saturating_add)
 }
 
-/// Fails if a trade leaves the deposit with less than it keeps for others. A sale that `is_covered` uses the seller's own part.
+/// Fails if a sale leaves the deposit with less than it keeps for others. A sale that `is_covered` uses the seller's own part.
 fn check_kept(context: &Context<'_, '_>, merchant: &AccountId, balance: u64, is_covered: bool) -> Outcome {
     let now_ms = context.time.0;
     let kept = match has_wound_down(context, merchant, now_ms)? {
@@ -307,11 +307,13 @@ pub(super) fn count_trade(
     if kind == LineKind::PointsBought {
         let book = Book::of(context, merchant)?;
         context.put(&BOOKS, merchant, &Book { bought: book.bought.saturating_add(points), ..book });
-        change_bought(context, merchant, context.sender, Lot { points, paid }, u64::saturating_add)?;
-        let reason =
-            "the merchant's deposit cannot pay the fees on buying these points and selling them back";
-        return check_kept(context, merchant, balance, false)
-            .map_err(|failure| context.reject(failure, reason));
+        let market = Market::open(context, merchant, false)?;
+        if balance < reserved(context, &market)?.saturating_add(market.with_fee(paid)) {
+            let reason =
+                "the merchant's deposit cannot pay the fees on buying these points and selling them back";
+            return Err(context.reject(Error::EmptyDeposit.into(), reason));
+        }
+        return change_bought(context, merchant, context.sender, Lot { points, paid }, u64::saturating_add);
     }
     let uncovered = paid.saturating_sub(pass_on(context, merchant, context.sender, None, points)?.paid);
     check_kept(context, merchant, balance, uncovered == 0)?;
