@@ -59,16 +59,18 @@ pub(crate) struct ShownKey {
 }
 
 fn read_secret() -> Result<String, Failure> {
-    if std::io::stdin().is_terminal() {
+    let mut input = std::io::stdin().lock().take(1024);
+    let mut bytes = Vec::new();
+    let read = if std::io::stdin().is_terminal() {
         eprint!("secret: ");
-    }
-    let mut text = String::new();
-    std::io::stdin()
-        .lock()
-        .take(1024)
-        .read_line(&mut text)
-        .map_err(|why| Failure::local("reading the secret", &why))?;
-    Ok(text.trim_start_matches('\u{feff}').trim().into())
+        input.read_until(b'\n', &mut bytes)
+    } else {
+        input.read_to_end(&mut bytes)
+    };
+    read.map_err(|why| Failure::local("reading the secret", &why))?;
+    let text = wmall_proto::text::decode(&bytes)
+        .ok_or_else(|| Failure::usage("the secret is not text").hint("save it as UTF-8"))?;
+    Ok(wmall_proto::text::trim(&text).into())
 }
 
 /// A newly created access key, including its secret.

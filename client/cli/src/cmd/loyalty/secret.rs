@@ -64,7 +64,8 @@ pub(super) async fn rotate(context: &Context, chain: &ChainClient, args: RotateA
             .await?;
     }
     context.confirm(format!(
-        "moved {} member numbers; pass {} as --member-secret from now on",
+        "moved {} member numbers; pass {} as --member-secret from now on. Keep the old secret: you need it to move a number that the \
+         file lacks",
         moves.len(),
         args.out.display()
     ));

@@ -73,13 +73,34 @@ fn enforce_status(context: &mut Context<'_, '_>, member: &Member) -> Outcome {
     Ok(context.set_suspended(&member.account, member.status == Status::Suspended)?)
 }
 
-/// Applies the rules of protocol 4 to a page of members, from this id on.
-pub(super) fn migrate(context: &mut Context<'_, '_>, from: u32) -> Outcome {
+/// A step that applies the rules of protocol 4 to the existing members.
+#[derive(Encode, Decode)]
+pub(crate) enum Migration {
+    /// A page of members, from this id on.
+    Members { from: u32 },
+    /// The staff of one suspended member.
+    Staff(AccountId),
+}
+
+pub(super) fn migrate(context: &mut Context<'_, '_>, step: Migration) -> Outcome {
+    let from = match step {
+        Migration::Members { from } => from,
+        Migration::Staff(account) => return update_staff_permits(context, &member(context, &account)?),
+    };
     let page = context.scan(&ROSTER, from.into()..=u32::MAX.into(), PAGE);
     if page.len() == PAGE {
-        context.schedule_system(context.time, encode(&from.saturating_add(PAGE as u32)));
+        context.schedule_system(
+            context.time,
+            encode(&Migration::Members { from: from.saturating_add(PAGE as u32) }),
+        );
     }
-    page.iter().try_for_each(|(_, account)| enforce_status(context, &member(context, account)?))
+    page.into_iter().try_for_each(|(_, account)| {
+        let member = member(context, &account)?;
+        if member.status == Status::Suspended {
+            context.schedule_system(context.time, encode(&Migration::Staff(account)));
+        }
+        enforce_status(context, &member)
+    })
 }
 
 pub(super) fn sponsor(context: &mut Context<'_, '_>, account: &AccountId, units: u32) -> Outcome {

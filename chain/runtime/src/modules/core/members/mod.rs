@@ -33,8 +33,7 @@ impl Module for Members {
     const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&MEMBERS];
 
     type Act = Act;
-    /// The first member id that the migration has not reached.
-    type Due = u32;
+    type Due = execute::Migration;
     type Event = Event;
     type Query = Query;
     type Section = NoSection;
@@ -75,10 +74,10 @@ impl Module for Members {
     }
 
     fn migration(from: u16) -> Option<Vec<u8>> {
-        (from < 4).then(|| encode(&1u32))
+        (from < 4).then(|| encode(&execute::Migration::Members { from: 1 }))
     }
 
-    fn run_due(from: u32, context: &mut Context<'_, '_>) -> Outcome {
-        execute::migrate(context, from)
+    fn run_due(step: Self::Due, context: &mut Context<'_, '_>) -> Outcome {
+        execute::migrate(context, step)
     }
 }

@@ -156,9 +156,20 @@ pub(super) fn retire(context: &mut Context<'_, '_>, is_meant: impl Fn(&Candidate
     let mut all = candidates(context);
     let seats = context.seats();
     all.iter_mut().find(|candidate| is_meant(candidate)).ok_or(Error::NotCandidate)?.is_retiring = true;
-    all.retain(|candidate| !candidate.is_retiring || is_seated(&seats, &candidate.key));
-    context.put(&CANDIDATES, &(), &all);
+    save_without_retired(context, &seats, all);
     Ok(())
+}
+
+/// Stores the candidates. A retiring one stays, with its stake, while any of its keys has a seat.
+pub(super) fn save_without_retired(
+    context: &mut Context<'_, '_>,
+    seats: &wmall_ledger::Seats,
+    mut all: Vec<Candidate>,
+) {
+    let keys = seats.keys.iter().chain(seats.next.iter().flat_map(|next| &next.keys));
+    let moving = Vec::from_iter(keys.filter_map(|key| former_owner(context, key)));
+    all.retain(|known| !known.is_retiring || is_seated(seats, &known.key) || moving.contains(&known.member));
+    context.put(&CANDIDATES, &(), &all);
 }
 
 /// Bars a key for good, and burns part of its stake. The next roll call takes its seat. Returns the member that was
@@ -176,8 +187,8 @@ pub(super) fn punish(context: &mut Context<'_, '_>, key: &PublicKey) -> Outcome<
     locks::slash(context, &member, penalty).map(|()| Some(member))
 }
 
-/// Whether a key's member has registered another key since. Needs protocol 4.
-pub(super) fn is_replaced(context: &Context<'_, '_>, key: &PublicKey) -> bool {
-    context.protocol() >= 4
-        && context.get(&NODES, key).is_some_and(|owner| context.get(&NODE_OF, &owner.member) != Some(*key))
+/// Returns a key's member, if that member has registered another key since. Needs protocol 4.
+pub(super) fn former_owner(context: &Context<'_, '_>, key: &PublicKey) -> Option<AccountId> {
+    let owner = if context.protocol() >= 4 { context.get(&NODES, key) } else { None };
+    owner.map(|owner| owner.member).filter(|member| context.get(&NODE_OF, member) != Some(*key))
 }

@@ -98,13 +98,17 @@ pub(super) fn close(context: &mut Context<'_, '_>) {
         context.delete(&CAST, &());
         context.delete(&VACANCIES, &());
     }
-    let standing = candidates(context).into_iter().filter(|candidate| !candidate.is_retiring);
+    let standing = Vec::from_iter(candidates(context).into_iter().filter(|candidate| !candidate.is_retiring));
     let mut ranking =
-        Vec::from_iter(standing.map(|candidate| candidate.member).filter(|id| votes.contains_key(id)));
+        Vec::from_iter(standing.iter().map(|candidate| candidate.member).filter(|id| votes.contains_key(id)));
     ranking.sort_by_key(|member| Reverse(votes.get(member)));
     let mut groups = BTreeSet::new();
     let elected = vacancies.and_then(|_| context.get(&RANKING, &())).unwrap_or_default();
-    groups.extend(elected.iter().map(|member| Lock::of(context, member).voter(member)));
+    // A by-election fills a seat only if its winner has none yet.
+    let seats = vacancies.map(|_| context.seats().keys).unwrap_or_default();
+    let seated =
+        standing.iter().filter(|candidate| seats.contains(&candidate.key)).map(|candidate| &candidate.member);
+    groups.extend(elected.iter().chain(seated).map(|member| Lock::of(context, member).voter(member)));
     ranking.retain(|member| groups.insert(Lock::of(context, member).voter(member)));
     if let Some(count) = vacancies {
         ranking.truncate(count.into());

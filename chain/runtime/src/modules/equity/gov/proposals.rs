@@ -2,7 +2,7 @@
 
 use wmall_ledger::{FAILED_ACTIONS, council};
 
-use super::candidates::{NODES, OFFENDERS, candidates, is_replaced};
+use super::candidates::{OFFENDERS, candidates, former_owner};
 use super::due::Due;
 use super::error::Error;
 use super::locks::{self, TOTAL_WEIGHT, active_sender};
@@ -237,10 +237,8 @@ pub(super) fn vote(context: &mut Context<'_, '_>, id: u64, approves: bool) -> Ou
         let of_member =
             || candidates(context).into_iter().find(|known| known.member == sender).map(|known| known.key);
         // Until its new key has the seat, only the member votes for the old one.
-        let is_own = |key: &PublicKey| {
-            is_replaced(context, key) && context.get(&NODES, key).is_some_and(|owner| owner.member == sender)
-        };
-        let key = seats.key_of(&sender).copied().filter(|key| !is_replaced(context, key));
+        let is_own = |key: &PublicKey| former_owner(context, key) == Some(sender);
+        let key = seats.key_of(&sender).copied().filter(|key| former_owner(context, key).is_none());
         let key = key.or_else(|| seats.keys.iter().copied().find(is_own)).or_else(of_member);
         let key = key
             .filter(|key| seats.keys.contains(key) && context.get(&OFFENDERS, key).is_none())

@@ -4,13 +4,14 @@
 use wmall_rbft::MAX_VALIDATORS;
 
 use super::candidates::{
-    CANDIDATES, Candidate, MAX_CANDIDATES, NODES, OFFENDERS, candidates, is_replaced, is_seated,
+    CANDIDATES, Candidate, MAX_CANDIDATES, NODES, OFFENDERS, candidates, former_owner, save_without_retired,
 };
 use super::due::Due;
 use super::elections::{self, RANKING, SIZE};
 use super::error::Error;
+use super::locks::Lock;
 use super::parameters::{INTERVAL, SEATS};
-use super::rotation::{Incumbent, MIN_SEATS, next_seats};
+use super::rotation::{Incumbent, MIN_SEATS, Succession, next_seats_once_each};
 use crate::members::{MEMBERS, Status};
 use crate::modules::prelude::*;
 use crate::wmall::{faulty, is_handed_over};
@@ -111,6 +112,23 @@ fn record_attendance(context: &mut Context<'_, '_>, present: impl Iterator<Item 
     context.put(&ATTENDANCE, &(), &all);
 }
 
+/// Marks the incumbents as unfit whose group has another member among the winners.
+fn unseat_rivals(
+    context: &Context<'_, '_>,
+    all: &[Candidate],
+    winners: &[PublicKey],
+    current: &mut [Incumbent],
+) {
+    let group = |key: &PublicKey| {
+        let member = all.iter().find(|known| known.key == *key)?.member;
+        Some(Lock::of(context, &member).voter(&member))
+    };
+    let taken = Vec::from_iter(winners.iter().filter_map(group));
+    for seat in current.iter_mut().filter(|seat| !winners.contains(&seat.key)) {
+        seat.is_unfit |= group(&seat.key).is_some_and(|group| taken.contains(&group));
+    }
+}
+
 /// Requests the next step towards the election's result, if there is one.
 pub(super) fn rotate(context: &mut Context<'_, '_>, seats: Vec<PublicKey>) {
     if context.seats().keys != seats {
@@ -132,12 +150,12 @@ pub(super) fn rotate(context: &mut Context<'_, '_>, seats: Vec<PublicKey>) {
     let incumbent = |key: &PublicKey| {
         let has_left = all.iter().any(|candidate| candidate.key == *key && !is_eligible(candidate));
         let is_unfit = has_left
-            || is_replaced(context, key)
+            || former_owner(context, key).is_some()
             || misses(key) >= MAX_MISSES
             || context.get(&OFFENDERS, key).is_some();
         Incumbent { key: *key, is_present: misses(key) == 0, is_unfit }
     };
-    let current = Vec::from_iter(seats.iter().map(incumbent));
+    let mut current = Vec::from_iter(seats.iter().map(incumbent));
     let ranking = context.get(&RANKING, &());
     let is_running = |key: &PublicKey| misses(key) < if seats.contains(key) { MAX_MISSES } else { 1 };
     let ranked =
@@ -145,6 +163,7 @@ pub(super) fn rotate(context: &mut Context<'_, '_>, seats: Vec<PublicKey>) {
     let winners =
         Vec::from_iter(ranked.filter(|known| is_eligible(known)).map(|known| known.key).filter(is_running));
     let size = if context.protocol() >= 4 {
+        unseat_rivals(context, &all, &winners, &mut current);
         let ranking = ranking.unwrap_or_default();
         let size = context.get(&SIZE, &()).map_or(ranking.len().max(seats.len()), usize::from);
         let has_challenger = all.iter().any(|known| {
@@ -164,20 +183,13 @@ pub(super) fn rotate(context: &mut Context<'_, '_>, seats: Vec<PublicKey>) {
     } else {
         ranking.map_or(seats.len(), |ranking| ranking.len().min(context.parameter(&SEATS) as usize))
     };
-    let Some(mut keys) = next_seats(&current, &winners, size.max(MIN_SEATS)) else { return };
-    // A member's new key waits while its old one must stay, so that nobody has two seats.
-    let staying = Vec::from_iter(
-        keys.iter()
-            .filter(|key| is_replaced(context, key))
-            .filter_map(|key| Some(context.get(&NODES, key)?.member)),
-    );
-    if !staying.is_empty() {
-        let is_heir =
-            |key: &PublicKey| all.iter().any(|known| known.key == *key && staying.contains(&known.member));
-        let others = Vec::from_iter(winners.into_iter().filter(|key| !is_heir(key)));
-        let Some(next) = next_seats(&current, &others, size.max(MIN_SEATS)) else { return };
-        keys = next;
-    }
+    let successions = Vec::from_iter(seats.iter().filter_map(|old| {
+        let member = former_owner(context, old)?;
+        Some(Succession { old: *old, new: all.iter().find(|known| known.member == member)?.key })
+    }));
+    let Some(keys) = next_seats_once_each(&current, &winners, size.max(MIN_SEATS), &successions) else {
+        return;
+    };
     for newcomer in all.iter().filter(|known| keys.contains(&known.key) && !seats.contains(&known.key)) {
         context.set_address(&newcomer.key, &newcomer.address);
     }
@@ -188,7 +200,7 @@ pub(super) fn rotate(context: &mut Context<'_, '_>, seats: Vec<PublicKey>) {
 pub(super) fn close(context: &mut Context<'_, '_>) {
     let call = context.get(&ROLL_CALL, &()).unwrap_or_default();
     let seats = context.seats();
-    let mut all = candidates(context);
+    let all = candidates(context);
     let before = context.get(&PRESENCE, &()).unwrap_or_default();
     context.delete(&ROLL_CALL, &());
     // A roll call without answers says nothing: the chain may have been halted.
@@ -203,8 +215,7 @@ pub(super) fn close(context: &mut Context<'_, '_>) {
         now.iter().take(seats.keys.len()).filter(|seat| seat.misses == 0).map(|seat| seat.key),
     );
     if is_handed_over(context) {
-        all.retain(|candidate| !candidate.is_retiring || is_seated(&seats, &candidate.key));
-        context.put(&CANDIDATES, &(), &all);
+        save_without_retired(context, &seats, all);
         rotate(context, seats.keys);
     }
 }

@@ -53,3 +53,33 @@ pub(crate) fn next_seats(
     };
     (1..=faulty(current.len())).rev().find_map(step)
 }
+
+/// A seated key, and the key with which its member has replaced it.
+pub(super) struct Succession {
+    pub(super) old: PublicKey,
+    pub(super) new: PublicKey,
+}
+
+/// Like [`next_seats`], but no member gets a second seat. Other changes come before the direct exchange of a member's
+/// keys, so that replacing a key again and again cannot delay them.
+pub(super) fn next_seats_once_each(
+    current: &[Incumbent],
+    winners: &[PublicKey],
+    size: usize,
+    successions: &[Succession],
+) -> Option<Vec<PublicKey>> {
+    let has_both = |keys: &[PublicKey]| {
+        successions.iter().any(|pair| keys.contains(&pair.old) && keys.contains(&pair.new))
+    };
+    let others =
+        Vec::from_iter(winners.iter().copied().filter(|key| successions.iter().all(|pair| pair.new != *key)));
+    let exchange = |pair: &Succession| {
+        let keys =
+            Vec::from_iter(current.iter().map(|seat| if seat.key == pair.old { pair.new } else { seat.key }));
+        next_seats(current, &keys, keys.len())
+    };
+    next_seats(current, winners, size)
+        .filter(|keys| !has_both(keys))
+        .or_else(|| next_seats(current, &others, size))
+        .or_else(|| successions.iter().filter(|pair| winners.contains(&pair.new)).find_map(exchange))
+}

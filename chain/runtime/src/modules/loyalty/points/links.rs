@@ -48,6 +48,9 @@ pub(super) fn accept(context: &mut Context<'_, '_>, merchant: &AccountId) -> Out
     Card::update(context, &mut program, &Customer::Member(member), |context, card| {
         if card.account != Some(account) {
             offered.ok_or(Error::NoLink)?;
+            if let Some(former) = card.account {
+                crate::settlement::move_cover(context, asset, former, Some(account), card.balance)?;
+            }
             (card.account, card.forwarded) = (Some(account), 0);
         }
         card.offered = card.offered.filter(|offered| *offered != account);

@@ -199,7 +199,8 @@ fn cover_follows_a_swap_and_lasts_until_a_card_spends_the_points() {
     chain.fails(DAVE, sell(TEA, 2000), "empty_deposit");
     chain.ok(TEA, record(TEA, "lunch", Change::Redeem { member: MemberId([1; 16]), units: 2000 }));
     chain.ok(DAVE, sell(TEA, 2000));
-    [accept(TEA), sell(TEA, 3000)].into_iter().for_each(|body| chain.ok(BOB, body));
+    chain.ok(TEA, offer(TEA, 1, CAROL));
+    [accept(TEA), sell(TEA, 3000)].into_iter().for_each(|body| chain.ok(CAROL, body));
 }
 
 #[test]

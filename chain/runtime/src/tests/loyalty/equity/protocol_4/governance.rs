@@ -89,3 +89,48 @@ fn each_unlock_keeps_its_date() {
         assert_eq!(chain.has(TEA, WMALL) - before, returned * ONE_WMALL);
     }
 }
+
+#[test]
+fn two_members_that_replace_their_keys_keep_one_seat_each() {
+    let mut chain = association();
+    for (who, node) in [(TEA, 20), (NOODLE, 21), (TEA, 24), (NOODLE, 25)] {
+        chain.ok(who, Gov::Stand(chain.node(who, node)).body());
+    }
+    let mut retired = chain.copy();
+    assert_eq!(chain.rotate(&[20, 21, 22, 23, 24, 25]), [22, 23, 24, 25]);
+    retired.ok(NOODLE, Gov::Retire.body());
+    assert_eq!(retired.rotate(&[20, 21, 22, 23, 24]), [21, 22, 23, 24]);
+    assert_ne!(
+        retired.outcome(NOODLE, NOODLE, lock(0)),
+        "ok",
+        "the stake stays while the old key has a seat"
+    );
+}
+
+#[test]
+fn an_incumbent_cannot_win_a_by_election() {
+    let mut chain = association();
+    for (who, node) in [(NOODLE, 20), (TEA, 24)] {
+        chain.ok(who, Gov::Stand(chain.node(who, node)).body());
+    }
+    chain.pass(7 * DAY);
+    chain.rotate(&[20, 21, 22, 24]);
+    chain.ok(TEA, elect(&[NOODLE, TEA]));
+    chain.pass(7 * DAY);
+    assert_eq!(chain.rotate(&[20, 21, 22, 24]), [20, 21, 22, 24]);
+}
+
+#[test]
+fn an_incumbent_leaves_when_another_member_of_its_group_wins() {
+    let mut chain = Chain::listed(&[TEA, NOODLE]).upgraded();
+    for who in [TEA, NOODLE] {
+        chain.ok(COUNCIL, Gov::SetGroup { member: account(who), group: "food".into() }.body());
+    }
+    chain.ok(COUNCIL, Gov::HandOver.body());
+    for (who, node) in [(NOODLE, 20), (TEA, 24)] {
+        chain.ok(who, Gov::Stand(chain.node(who, node)).body());
+    }
+    chain.ok(TEA, elect(&[TEA]));
+    chain.pass(7 * DAY);
+    assert_eq!(chain.rotate(&[20, 21, 22, 23, 24]), [21, 22, 23, 24]);
+}

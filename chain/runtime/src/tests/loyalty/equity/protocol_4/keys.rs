@@ -102,8 +102,10 @@ fn a_suspension_stops_a_thief_until_the_council_replaces_the_key() {
 #[test]
 fn an_upgrade_freezes_suspended_members_and_separates_the_right_to_set_rates() {
     let mut chain = Chain::consortium();
+    chain.ok(NOODLE, hire(DAVE, Right::Till, 0));
     chain.ok(COUNCIL, set_status(NOODLE, Status::Suspended));
     let mut chain = chain.upgraded();
+    assert_eq!(Reader(&chain.state).get(&wmall_ledger::PERMITS, &account(DAVE)).unwrap(), None);
     chain.fails(NOODLE, transfer(BOB, 1), "Suspended");
     chain.ok(COUNCIL, set_status(NOODLE, Status::Active));
     chain.ok(NOODLE, Membership::Leave.body());
