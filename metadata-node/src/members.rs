@@ -12,9 +12,10 @@ use openraft::error::{ChangeMembershipError, ClientWriteError, RaftError};
 use wmall_proto::rpc::{MemberCommand, Response};
 use wmall_proto::{ErrorCode, Incarnation, MetadataAddress, RpcError};
 use wmall_state::State;
+use wmall_transport::progress;
 
 use crate::leader::not_leader;
-use crate::raft::Peers;
+use crate::raft::{Peers, reporting_advance};
 use crate::types::{Member, Raft, target};
 
 /// Timeout for a membership change, including the time a new member needs to catch up.
@@ -79,8 +80,7 @@ impl Members {
                      then retry",
             )
         };
-        let replication = &self.peers.replication;
-        replication.timeout(CATCH_UP, replication.share(Box::pin(changing))).await.map_err(late)?
+        progress::timeout(CATCH_UP, self.peers.replication.share(Box::pin(changing))).await.map_err(late)?
     }
 
     fn present(&self) -> Vec<(u64, Member)> {
@@ -141,7 +141,11 @@ impl Members {
                 self.peers.greet(&target, level, HELLO_TIMEOUT).await?
             }
         };
-        self.raft.add_learner(id, member, true).await.map_err(|e| refused(&e))?;
+        let metrics = self.raft.metrics();
+        let matched = || {
+            metrics.borrow().replication.as_ref().and_then(|all| *all.get(&id)?).map_or(0, |last| last.index)
+        };
+        reporting_advance(self.raft.add_learner(id, member, true), matched).await.map_err(|e| refused(&e))?;
         let change = ChangeMembers::AddVoterIds(BTreeSet::from([id]));
         self.raft.change_membership(change, false).await.map_err(|e| refused(&e))?;
         Ok(Response::Done)

@@ -26,3 +26,4 @@ pub(crate) use peers::{Peers, hello_all};
 pub(crate) use remote::Remote;
 pub use snapshot::{SnapshotError, SnapshotFolder, SnapshotSummary};
 pub(crate) use snapshot_trigger::trigger_snapshots;
+pub(crate) use transfers::reporting_advance;

@@ -12,6 +12,7 @@ use openraft::raft::{
 use serde::Serialize;
 use wmall_proto::rpc::{RaftCall, RaftRequest, RaftResponse, Response};
 use wmall_proto::{ErrorCode, RpcError, codec};
+use wmall_transport::progress;
 
 use super::appends::Appends;
 use super::peers::Peers;
@@ -99,7 +100,10 @@ impl RaftNetwork<TypeConfig> for Peer {
         }
         let InstallSnapshotRequest { vote, meta, offset, data, done } = request;
         let bytes = codec::encode(&Envelope { head: to_json(&(vote, meta, offset, done)), tail: data });
-        self.holding_log(index, self.remote.call(RaftRequest::Snapshot(bytes), SNAPSHOT_TIMEOUT)).await
+        let sending =
+            self.holding_log(index, self.remote.call(RaftRequest::Snapshot(bytes), SNAPSHOT_TIMEOUT));
+        // The transport reports progress only within slow calls, so a part that arrives quickly is reported here.
+        self.remote.peers.replication.track(async { sending.await.inspect(|_| progress::report()) }).await
     }
 
     async fn vote(

@@ -22,7 +22,7 @@ use wmall_state::{Audit, Auditor, State};
 
 use self::streams::{Hashing, Syncing};
 use super::position::{members_to_raft, to_raft};
-use super::transfers::{Transfers, ticking};
+use super::transfers::{Transfers, reporting_advance};
 use crate::types::Member;
 
 const MAGIC: &[u8; 8] = b"WMALLSNP";
@@ -126,14 +126,7 @@ impl SnapshotFolder {
 
     /// Runs `work`, and reports progress to its caller while snapshots are being read or written.
     pub(crate) async fn reporting<T>(&self, work: impl Future<Output = T>) -> T {
-        let mut seen = self.processed.load(Ordering::Relaxed);
-        ticking(work, || {
-            let processed = self.processed.load(Ordering::Relaxed);
-            if std::mem::replace(&mut seen, processed) != processed {
-                wmall_transport::progress::report();
-            }
-        })
-        .await
+        reporting_advance(work, || self.processed.load(Ordering::Relaxed)).await
     }
 
     fn count(&self, bytes: usize) {

@@ -59,3 +59,31 @@ pub(super) async fn ticking<T>(work: impl Future<Output = T>, mut tick: impl FnM
         }
     }
 }
+
+/// Runs `work`, and reports progress to its caller whenever `position` has advanced.
+pub(crate) async fn reporting_advance<T>(work: impl Future<Output = T>, position: impl Fn() -> u64) -> T {
+    let mut seen = position();
+    ticking(work, move || {
+        let now = position();
+        if std::mem::replace(&mut seen, now) < now {
+            wmall_transport::progress::report();
+        }
+    })
+    .await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_wait_outlasts_its_timeout_only_while_the_position_advances() {
+        let started = Instant::now();
+        let wait = |per_ms| {
+            let position = move || started.elapsed().as_millis() as u64 * per_ms;
+            let work = reporting_advance(tokio::time::sleep(Duration::from_secs(6)), position);
+            wmall_transport::progress::timeout(Duration::from_secs(2), work)
+        };
+        assert!(matches!(tokio::join!(wait(1), wait(0)), (Ok(()), Err(_))));
+    }
+}
