@@ -171,6 +171,17 @@ fn objects_and_keys_come_from_minio_and_a_damaged_copy_is_found() {
     }
     assert_eq!(minio.mirror(&cluster, "s3://offsite/in own")["copied"], 3);
     assert_eq!(minio.mirror(&cluster, "s3://offsite/in own --verify")["unchanged"], 3);
+    cluster.run(&words("bucket create small"));
+    cluster.put(&cluster.write("in", b"x"), &["small/x"]);
+    assert_eq!(minio.mirror(&cluster, "small s3://offsite/outer/inner")["copied"], 1);
+    for (line, reason) in [
+        ("own s3://offsite/outer/inner/deep", "inside another mirror"),
+        ("small s3://offsite/outer --delete", "contains another mirror"),
+        ("small/typo s3://offsite/other", "has no objects"),
+    ] {
+        assert!(minio.mirror(&cluster, line).to_string().contains(reason), "{line}");
+    }
+    minio.s3.call("GET /offsite/outer/inner/x").is(200);
 
     cluster.run(&words("user set app own:write"));
     let secret =

@@ -2,7 +2,7 @@
 
 use futures_util::stream::{self, BoxStream};
 use futures_util::{StreamExt, TryStreamExt};
-use wmall_client_store::{Client, PutOptions, Source};
+use wmall_client_store::{Client, ClientError, PutOptions, Source};
 use wmall_proto::attributes::Purpose;
 use wmall_proto::pool::BucketRules;
 use wmall_proto::rpc::Condition;
@@ -20,6 +20,15 @@ fn found<T>(result: Result<T>) -> Result<Option<T>> {
     match result {
         Err(why) if why.code() == ErrorCode::NotFound => Ok(None),
         result => result.map(Some),
+    }
+}
+
+/// Adds to a rejection why the mirror needs that scope on the destination.
+fn explained(why: ClientError, need: &str, hint: &str) -> ClientError {
+    if why.code() == ErrorCode::Denied {
+        error(ErrorCode::Denied, format!("{need}: {why}"), hint)
+    } else {
+        why
     }
 }
 
@@ -53,17 +62,45 @@ impl ClusterBucket {
         self.check_sealed(&settings).map(|()| settings)
     }
 
+    /// Returns the settings for a copy. An empty directory is more likely a mistyped one.
+    pub(crate) async fn source_settings(&self) -> Result<Settings> {
+        let settings = self.settings().await?;
+        if !self.prefix.is_empty() && self.list().try_next().await?.is_none() {
+            let reason = format!("{}/{} has no objects", self.bucket, self.prefix);
+            return Err(error(
+                ErrorCode::NotFound,
+                reason,
+                "check the prefix, which must be a whole directory",
+            ));
+        }
+        Ok(settings)
+    }
+
     pub(crate) async fn prepare(&self, wanted: &Settings, pool: Option<&PoolName>) -> Result<()> {
         self.check_sealed(wanted)?;
         let current = found(self.settings().await)?;
         if current.is_none() {
-            self.client.create_bucket(self.bucket.clone(), pool, wanted.rules).await?;
+            self.client.create_bucket(self.bucket.clone(), pool, wanted.rules).await.map_err(|why| {
+                explained(
+                    why,
+                    &format!("cannot create bucket {} at the destination", self.bucket),
+                    "have its operator create the bucket",
+                )
+            })?;
         }
         let current = current.and_then(|current| current.keyring);
         check_keyring(&wanted.name, current.as_deref(), wanted.keyring.as_deref())?;
         match wanted.keyring.clone().filter(|_| wanted.keyring != current) {
             Some(keyring) => {
-                self.client.set_raw_keyring(self.bucket.clone(), current.as_deref(), keyring).await
+                self.client.set_raw_keyring(self.bucket.clone(), current.as_deref(), keyring).await.map_err(
+                    |why| {
+                        explained(
+                            why,
+                            "cannot store the sealed bucket's keyring at the destination",
+                            "have its operator grant that scope",
+                        )
+                    },
+                )
             }
             None => Ok(()),
         }

@@ -15,7 +15,7 @@ use wmall_proto::{ErrorCode, PoolName};
 use crate::index::Index;
 use crate::listing::{Entry, paired};
 use crate::object::{Listed, Object, Result, cid_of, error};
-use crate::s3::PART_BYTES;
+use crate::s3::{PART_BYTES, nested_mirror};
 use crate::side::Side;
 
 /// Objects that are compared or copied at the same time.
@@ -243,10 +243,18 @@ impl Mirror {
     }
 
     async fn confirm_surplus(&self, name: &str) -> Result<Outcome> {
-        let is_surplus = self.options.max_delete.is_some()
-            && self.source.describe(name).await?.is_none()
-            && self.destination.describe(name).await?.is_some();
-        Ok(if is_surplus { Outcome::Surplus } else { Outcome::Kept })
+        if self.options.max_delete.is_none() || self.source.describe(name).await?.is_some() {
+            return Ok(Outcome::Kept);
+        }
+        match (self.destination.describe(name).await?, nested_mirror(name)) {
+            (Some(_), _) => Ok(Outcome::Surplus),
+            (None, None) => Ok(Outcome::Kept),
+            (None, Some(directory)) => {
+                let reason =
+                    format!("the destination contains another mirror in {directory}/, so nothing is removed");
+                Err(error(ErrorCode::Unsafe, reason, "give each bucket a prefix of its own"))
+            }
+        }
     }
 
     async fn copy(&self, listed: &Listed, copy_version: Option<&str>) -> Result<Outcome> {

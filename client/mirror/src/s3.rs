@@ -37,7 +37,10 @@ const CREDENTIALS: &str =
 fn failed(why: object_store::Error) -> ClientError {
     use object_store::Error as E;
     let (code, hint) = match why {
-        E::PermissionDenied { .. } | E::Unauthenticated { .. } => (ErrorCode::Denied, CREDENTIALS),
+        E::PermissionDenied { .. } | E::Unauthenticated { .. } => (
+            ErrorCode::Denied,
+            "check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and the key's rights on the bucket",
+        ),
         E::NotFound { .. } => {
             (ErrorCode::NotFound, "create the bucket on the S3 service, if it does not exist")
         }
@@ -50,7 +53,7 @@ fn failed(why: object_store::Error) -> ClientError {
         ),
         _ => (
             ErrorCode::Unavailable,
-            "check that the service runs and has the bucket, and check AWS_ENDPOINT_URL and AWS_REGION",
+            "check that the service runs and has the bucket, and check AWS_REGION and AWS_ENDPOINT_URL, also its http or https",
         ),
     };
     error(code, format!("S3: {why}"), hint)
@@ -69,6 +72,11 @@ fn damaged(what: &str) -> ClientError {
         format!("{what} on the S3 service is damaged"),
         "mirror it again from a cluster",
     )
+}
+
+/// Returns the directory of another mirror, if a listed name is that of its settings.
+pub(crate) fn nested_mirror(name: &str) -> Option<&str> {
+    name.strip_suffix(&format!("/{OWN}/{SETTINGS}"))
 }
 
 pub(crate) struct S3Bucket {
@@ -158,6 +166,27 @@ impl S3Bucket {
         }
     }
 
+    /// Rejects a prefix inside another bucket's mirror. A key that is limited to its own prefix cannot see one.
+    async fn check_not_nested(&self, bucket: &str) -> Result<()> {
+        let mut parent = String::new();
+        for directory in self.prefix.split_inclusive('/') {
+            let key = format!("{parent}{OWN}/{SETTINGS}");
+            if let Ok(path) = Path::parse(&key)
+                && let Ok(bytes) = self.store.get_range(&path, 0..MAX_OWN_BYTES).await
+                && decode_settings(&bytes).is_some_and(|outer| outer.name != bucket)
+            {
+                let hint = format!("choose a prefix outside it, or delete {key} if that mirror is retired");
+                return Err(error(
+                    ErrorCode::AlreadyExists,
+                    format!("{} lies inside another mirror", self.label),
+                    &hint,
+                ));
+            }
+            parent += directory;
+        }
+        Ok(())
+    }
+
     pub(crate) async fn prepare(&self, wanted: &Settings) -> Result<()> {
         let current = self.settings().await?;
         if current.as_ref() == Some(wanted) {
@@ -166,6 +195,9 @@ impl S3Bucket {
         if let Some(other) = current.as_ref().filter(|current| current.name != wanted.name) {
             let reason = format!("{} is the mirror of bucket {}", self.label, other.name);
             return Err(error(ErrorCode::AlreadyExists, reason, "give each bucket a prefix of its own"));
+        }
+        if current.is_none() {
+            self.check_not_nested(&wanted.name).await?;
         }
         check_keyring(
             &wanted.name,

@@ -57,7 +57,7 @@ impl Side {
 
     pub(crate) async fn settings(&self) -> Result<Settings> {
         match &self.store {
-            Store::Cluster(side) => side.settings().await,
+            Store::Cluster(side) => side.source_settings().await,
             Store::S3(side) => side.source_settings().await,
         }
     }

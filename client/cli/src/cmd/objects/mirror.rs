@@ -108,6 +108,12 @@ pub(crate) async fn run(context: &Context, args: MirrorArgs) -> Outcome {
         )?)
     };
     let mirror = open(args.source.as_deref().unwrap_or_default(), "").await?;
+    let has_s3 = args.source.iter().chain(&args.dest).any(|place| place.starts_with("s3://"));
+    if !has_s3 && args.source_config == args.dest_config {
+        eprintln!(
+            "warning: this copy stays in the same cluster; a copy elsewhere needs s3:// or --dest-config"
+        );
+    }
     if let Some(short) = &args.restore_chain {
         return restore_chain(context, [mirror, open(short, "-short").await?], args.dry_run).await;
     }
@@ -154,7 +160,7 @@ fn show(context: &Context, summary: &MirrorSummary, is_dry_run: bool) -> Outcome
     match summary.failed {
         0 => Ok(()),
         failed => Err(Failure::check("incomplete", format!("{failed} object(s) failed"))
-            .hint("the next pass tries them again")),
+            .hint("fix the causes above, and the next pass retries; `--verify` on the mirror that wrote a damaged copy repairs it")),
     }
 }
 
