@@ -98,7 +98,7 @@ fn said(cluster: &Cluster, validator: &str, what: &str) -> usize {
 }
 
 #[test]
-#[ignore = "test-all: takes a minute or more"]
+#[ignore = "soak: takes a minute or more"]
 fn every_block_is_in_the_store_once_and_proves_itself() {
     let cluster = up("1000", SNAPSHOT);
     let genesis = GenesisFiles::new(&cluster.folder().join("genesis")).load().unwrap();

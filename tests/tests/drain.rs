@@ -23,7 +23,7 @@ fn serve(cluster: &Cluster, client: u64, stop: &AtomicBool) -> Files {
 }
 
 #[test]
-#[ignore = "test-all: takes a minute or more"]
+#[ignore = "soak: takes a minute or more"]
 fn a_drain_and_a_new_weight_under_load_fail_no_client_and_leave_the_node_empty() {
     // Pieces uploaded to a slot that has since moved are kept until their upload is too old to commit.
     let options = ["--metadata", "1", "--data", "5", "--upload-grace", "15s"];

@@ -233,7 +233,7 @@ fn segments_lost_by_a_metadata_restore_come_back_even_if_pruned() {
 }
 
 #[test]
-#[ignore = "test-all: takes a minute or more"]
+#[ignore = "soak: takes a minute or more"]
 fn rolled_back_validators_adopt_the_archive_and_resume_from_its_last_block() {
     let mut net = Net::up(1, &["--data", "3"]);
     // Force a view change, so that the backups are not from the first view.

@@ -118,7 +118,7 @@ impl Site {
 }
 
 #[test]
-#[ignore = "test-all: takes minutes"]
+#[ignore = "soak: takes minutes"]
 fn every_feature_survives_each_recovery() {
     let mut site = Site::up();
     site.net.cluster.user("admin", "mallory", &[]);
