@@ -200,7 +200,8 @@ impl State {
         Ok(QueryReply::MovePlan(plan, page.next))
     }
 
-    /// Returns the next objects that a bucket's rules of one kind act on at `now_ms`, and the savings of all its rules.
+    /// Returns the next page of objects that are due at `now_ms` to move or to expire, as `kind` selects.
+    /// The page's savings count the rules of both kinds.
     pub fn due_by_rules(
         &self,
         name: &BucketName,

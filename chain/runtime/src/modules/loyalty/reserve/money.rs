@@ -178,7 +178,8 @@ pub fn withdrawal_fee(units: u64, rate_bps: u64) -> u64 {
     u128::from(units).saturating_mul(rate_bps.into()).div_ceil(BPS.into()).try_into().unwrap_or(u64::MAX)
 }
 
-/// Lowers a gateway's attested money by up to `units`, except what open withdrawals need. Returns the remainder.
+/// Lowers a gateway's attested money by up to `units`, except what open withdrawals need.
+/// Returns the part of `units` that could not be deducted.
 fn lower(context: &mut Context<'_, '_>, gateway: &AccountId, units: u64) -> Outcome<u64> {
     let at = Position(members::member(context, gateway)?.id.into());
     let mut gateway = context.get(&GATEWAYS, &at).ok_or(Error::NotAttested)?;

@@ -174,7 +174,8 @@ pub(crate) fn add_cover(
     call(context, SETTLEMENT_MODULE, &Request::Bought { merchant, lot: Lot { points, paid } })
 }
 
-/// Reports that a till has burnt points of `from`, which has `left` now. Its awarded points count as burnt first.
+/// Releases the cover of points that a till has burnt. `left` is the account's remaining balance of points.
+/// Awarded points count as burnt before bought points.
 pub(crate) fn trim_cover(
     context: &mut Context<'_, '_>,
     merchant: AccountId,

@@ -218,7 +218,8 @@ pub(crate) fn unreserved(state: &impl Source, market: &Market, now_ms: u64) -> R
     })
 }
 
-/// Returns what the sender paid for `points`, if it bought them all and the deposit cannot pay their higher `value`.
+/// Returns the purchase price of `points`, if the rate has risen and the deposit cannot pay the current `value`.
+/// Applies only if the sender bought all of these points.
 pub(crate) fn refund_instead(
     context: &Context<'_, '_>,
     market: &Market,
@@ -246,7 +247,8 @@ pub(super) fn adopt(context: &mut Context<'_, '_>, merchant: &AccountId, mut lot
     change_bought(context, merchant, context.sender, lot, u64::saturating_add)
 }
 
-/// Fails if a sale leaves the deposit with less than it keeps for others. A sale that `is_covered` uses the seller's own part.
+/// Fails if a sale has used money that is reserved for other buyers or, after the claim period, for the basket.
+/// `is_covered` means that the seller's own cover paid for the whole sale.
 fn check_kept(context: &Context<'_, '_>, merchant: &AccountId, balance: u64, is_covered: bool) -> Outcome {
     let now_ms = context.time.0;
     let kept = match has_wound_down(context, merchant, now_ms)? {
