@@ -15,10 +15,10 @@ use wmall_state::State;
 use wmall_transport::progress;
 
 use crate::leader::not_leader;
-use crate::raft::{Peers, reporting_advance};
+use crate::raft::{Peers, matched_index, reporting_advance};
 use crate::types::{Member, Raft, target};
 
-/// Timeout for a membership change, including the time a new member needs to catch up.
+/// How long a membership change may make no progress. A new member that is catching up makes progress.
 const CATCH_UP: Duration = Duration::from_secs(90);
 /// Delay between attempts while another change is in progress or the node is unreachable.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -142,9 +142,7 @@ impl Members {
             }
         };
         let metrics = self.raft.metrics();
-        let matched = || {
-            metrics.borrow().replication.as_ref().and_then(|all| *all.get(&id)?).map_or(0, |last| last.index)
-        };
+        let matched = || matched_index(&metrics.borrow(), id).unwrap_or(0);
         reporting_advance(self.raft.add_learner(id, member, true), matched).await.map_err(|e| refused(&e))?;
         let change = ChangeMembers::AddVoterIds(BTreeSet::from([id]));
         self.raft.change_membership(change, false).await.map_err(|e| refused(&e))?;

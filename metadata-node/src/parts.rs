@@ -392,6 +392,8 @@ async fn start_raft(
         // The transport ends a part that makes no progress.
         install_snapshot_timeout: 3_600_000,
         max_payload_entries: 64,
+        // A learner becomes a voter within this many entries of the leader. Commits may wait for it from then on.
+        replication_lag_threshold: 256,
         ..openraft::Config::default()
     };
     let settings = Arc::new(settings.validate().map_err(|e| RunError::Raft(e.to_string()))?);

@@ -290,10 +290,8 @@ impl StatusSource {
         // Clone the metrics to avoid a deadlock. The clock borrows them again below, and that borrow would
         // wait behind Raft's write, which waits for this one.
         let metrics = self.raft.metrics().borrow().clone();
-        let matched = |id: u64| match &metrics.replication {
-            _ if id == metrics.id => metrics.last_log_index,
-            Some(replication) => replication.get(&id).copied().flatten().map(|l| l.index),
-            None => None,
+        let matched = |id| {
+            if id == metrics.id { metrics.last_log_index } else { crate::raft::matched_index(&metrics, id) }
         };
         // A member that is not the leader gets no responses, so it reports no member as unresponsive.
         let led = self.liveness.led_for(now).unwrap_or_default();

@@ -17,7 +17,7 @@ mod snapshot_trigger;
 mod transfers;
 mod wire;
 
-pub(crate) use leadership::{is_leader, leader, leads_majority};
+pub(crate) use leadership::{is_leader, leader, leads_majority, matched_index};
 pub use log_store::{LogStore, LogStoreError};
 pub use machine::Machine;
 pub use network::{Network, answer};

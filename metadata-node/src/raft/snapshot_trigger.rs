@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use super::leadership::matched_index;
 use super::log_store::LogStore;
 use super::size_policy::{Amount, Positions, TAIL, Wanted};
 use super::snapshot::SnapshotFolder;
@@ -51,7 +52,7 @@ fn positions(raft: &Raft, snapshots: &SnapshotFolder) -> Positions {
     let metrics = raft.metrics();
     let metrics = metrics.borrow();
     let index = |id: Option<openraft::LogId<u64>>| id.map_or(0, |id| id.index);
-    let matched = |member| index(metrics.replication.as_ref().and_then(|all| *all.get(&member)?));
+    let matched = |member| matched_index(&metrics, member).unwrap_or(0);
     let applied = index(metrics.last_applied);
     let held = snapshots.transfers.held(applied.saturating_sub(TAIL.entries / 10), matched);
     Positions { covered: index(metrics.snapshot), applied, held }
