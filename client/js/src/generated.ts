@@ -322,6 +322,7 @@ export type PointsEvent =
 export type PointsProgram = { merchant: string; asset: number; decimals: number; fingerprint: Uint8Array; held: bigint; debt: bigint };
 export type PointsCard = { balance: bigint; debt: bigint; account: string | null; forwarded: bigint; offered: string | null };
 export type PointsRecorded = { content: Uint8Array; transaction: string; height: bigint; customer: PointsCustomer; reversible: bigint | null };
+export type PointsMemberTotals = { debt: bigint; pending: bigint; links: bigint };
 export type PrivateAct =
   | { register: { key: Uint8Array } }
   | { create: { collection: string; bucket: string } }
@@ -573,6 +574,7 @@ export interface Types {
   PointsProgram: PointsProgram;
   PointsCard: PointsCard;
   PointsRecorded: PointsRecorded;
+  PointsMemberTotals: PointsMemberTotals;
   PrivateAct: PrivateAct;
   PrivateCollection: PrivateCollection;
   PrivatePrivateRecord: PrivatePrivateRecord;
@@ -657,6 +659,7 @@ export interface Tables {
   "points.cards": [bigint, PointsCard];
   "points.entries": [[string, string], PointsRecorded];
   "points.pending-units": [bigint, bigint];
+  "points.member-totals": [bigint, PointsMemberTotals];
   "private.readers": [string, Uint8Array];
   "private.collections": [string, PrivateCollection];
   "private.records": [bigint, PrivatePrivateRecord];
@@ -1052,6 +1055,7 @@ export const LAYOUTS: Record<string, Layout> = {
     "PointsProgram": ["struct", {"merchant": "account", "asset": "u32", "decimals": "u8", "fingerprint": ["fixed", 32], "held": "u64", "debt": "u64"}],
     "PointsCard": ["struct", {"balance": "u64", "debt": "u64", "account": ["option", "account"], "forwarded": "u64", "offered": ["option", "account"]}],
     "PointsRecorded": ["struct", {"content": ["fixed", 32], "transaction": "id", "height": "u64", "customer": "PointsCustomer", "reversible": ["option", "u64"]}],
+    "PointsMemberTotals": ["struct", {"debt": "u64", "pending": "u64", "links": "u64"}],
     "PrivateAct": ["enum", {
         "register": ["struct", {"key": ["fixed", 32]}],
         "create": ["struct", {"collection": "string", "bucket": "string"}],
@@ -1219,6 +1223,7 @@ export const TABLES: Record<keyof Tables, [number, string, Layout, Layout]> = {
     "points.cards": [9, "cards", "position", "PointsCard"],
     "points.entries": [9, "entries", ["tuple", ["account", "string"]], "PointsRecorded"],
     "points.pending-units": [9, "pending-units", "position", "u64"],
+    "points.member-totals": [9, "member-totals", "position", "PointsMemberTotals"],
     "private.readers": [19, "readers", "account", ["fixed", 32]],
     "private.collections": [19, "collections", "string", "PrivateCollection"],
     "private.records": [19, "records", "position", "PrivatePrivateRecord"],

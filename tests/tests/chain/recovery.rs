@@ -69,6 +69,12 @@ fn rotated_and_recovered_keys_keep_the_account_working() {
     sends(&shop, &format!("points award --member 7 --points 3 --reference later --member-secret {secret}"));
     let card = shows(&shop, &format!("points balance --member 7 --member-secret {secret}"));
     assert_eq!([&card["balance"], &card["pending"]], ["70", "3"]);
+    sends(
+        &shop,
+        &format!("points award --member 9 --points 4 --reference unlisted --member-secret {secret}"),
+    );
+    let next = format!("points rotate-secret {numbers} -O {secret}-2 --member-secret {secret}");
+    assert_says(&shop.fails(cluster, &words(&next)), "4 pending points are under member numbers");
     let audit = wmall_tests::wmall(&["-c", &cluster.config(), "chain", "audit"]);
     assert_says(&String::from_utf8_lossy(&audit.stderr), "invariants of all modules hold");
 }

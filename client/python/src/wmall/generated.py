@@ -550,6 +550,7 @@ PointsEvent = (
 PointsProgram = TypedDict("PointsProgram", {"merchant": str, "asset": int, "decimals": int, "fingerprint": bytes, "held": int, "debt": int})
 PointsCard = TypedDict("PointsCard", {"balance": int, "debt": int, "account": str | None, "forwarded": int, "offered": str | None})
 PointsRecorded = TypedDict("PointsRecorded", {"content": bytes, "transaction": str, "height": int, "customer": PointsCustomer, "reversible": int | None})
+PointsMemberTotals = TypedDict("PointsMemberTotals", {"debt": int, "pending": int, "links": int})
 PrivateAct_RegisterFields = TypedDict("PrivateAct_RegisterFields", {"key": bytes})
 PrivateAct_Register = TypedDict("PrivateAct_Register", {"register": PrivateAct_RegisterFields})
 PrivateAct_CreateFields = TypedDict("PrivateAct_CreateFields", {"collection": str, "bucket": str})
@@ -1131,6 +1132,7 @@ LAYOUTS: dict[str, list[Any]] = {
     "PointsProgram": ["struct", {"merchant": "account", "asset": "u32", "decimals": "u8", "fingerprint": ["fixed", 32], "held": "u64", "debt": "u64"}],
     "PointsCard": ["struct", {"balance": "u64", "debt": "u64", "account": ["option", "account"], "forwarded": "u64", "offered": ["option", "account"]}],
     "PointsRecorded": ["struct", {"content": ["fixed", 32], "transaction": "id", "height": "u64", "customer": "PointsCustomer", "reversible": ["option", "u64"]}],
+    "PointsMemberTotals": ["struct", {"debt": "u64", "pending": "u64", "links": "u64"}],
     "PrivateAct": ["enum", {
         "register": ["struct", {"key": ["fixed", 32]}],
         "create": ["struct", {"collection": "string", "bucket": "string"}],
@@ -1298,6 +1300,7 @@ TABLES: dict[str, tuple[int, str, Any, Any]] = {
     "points.cards": (9, "cards", "position", "PointsCard"),
     "points.entries": (9, "entries", ["tuple", ["account", "string"]], "PointsRecorded"),
     "points.pending-units": (9, "pending-units", "position", "u64"),
+    "points.member-totals": (9, "member-totals", "position", "PointsMemberTotals"),
     "private.readers": (19, "readers", "account", ["fixed", 32]),
     "private.collections": (19, "collections", "string", "PrivateCollection"),
     "private.records": (19, "records", "position", "PrivatePrivateRecord"),

@@ -12,7 +12,7 @@ use super::parameters::{ACCEPT, FEE};
 use super::rules::MAX_LINES;
 use super::state::ITEMS;
 use super::{catalogue, shops};
-use crate::exchange::{Market, within_limit};
+use crate::exchange::Market;
 use crate::members;
 use crate::modules::prelude::*;
 use crate::point::{in_point, point};
@@ -106,7 +106,8 @@ pub(super) fn place(context: &mut Context<'_, '_>, purchase: Purchase) -> Outcom
     let lines = lines.collect::<Result<Vec<_>, _>>()?;
     let total = agreed_total(context, &lines, max_total, min_return_days)?;
     for Conversion { merchant, units, limit } in convert {
-        within_limit(Market::open(context, &merchant, false)?.take(context, units)? >= limit)?;
+        let proceeds = Market::open(context, &merchant, false)?.take(context, units)?;
+        proceeds.within_limit(context, proceeds.point >= limit)?;
     }
     let escrow = context.pot(ESCROW);
     let id = add(context.get(&LAST_ORDER, &()).unwrap_or(0), 1)?;

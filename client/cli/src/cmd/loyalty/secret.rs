@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use futures_util::{StreamExt, TryStreamExt, stream};
 use wmall_chain_api::MemberSecret;
-use wmall_chain_runtime::points::{Act, Customer, MAX_ENTRIES};
+use wmall_chain_runtime::points::{Act, Customer, MAX_ENTRIES, MEMBER_TOTALS, MemberId, MemberTotals};
 
 use super::merchant::{SecretArgs, parse_member};
 use crate::cmd::chain::prelude::*;
@@ -69,17 +69,48 @@ pub(super) async fn rotate(context: &Context, chain: &ChainClient, args: RotateA
         moves.len(),
         args.out.display()
     ));
-    let cards =
-        stream::iter(moves).map(async |(_, id)| chain.card(program.asset, &Customer::Member(id)).await);
-    let found =
-        cards.buffered(8).try_fold(0u64, async |sum, card| Ok(sum.saturating_add(card.balance))).await?;
-    if found < program.held {
-        let why = format!(
-            "{} points are under member numbers that the file does not list",
-            show_amount(program.held - found, program.decimals)
-        );
-        return Err(Failure::check("not_found", why)
-            .hint("keep the old secret, complete the file, and run the same command again"));
+    check_all_moved(chain, &key.account(), moves.into_iter().map(|(_, id)| id)).await
+}
+
+/// Fails if the cards of `moved` have less than the merchant's member numbers have in all.
+async fn check_all_moved(
+    chain: &ChainClient,
+    merchant: &AccountId,
+    moved: impl Iterator<Item = MemberId>,
+) -> Outcome {
+    let program = chain.points(merchant).await?;
+    let mut held = program.held;
+    let mut rest =
+        chain.table_entry(&MEMBER_TOTALS, &MemberTotals::position(program.asset)).await?.unwrap_or_default();
+    let has_pending = rest.pending > 0;
+    let read = async |id| -> Outcome<_> {
+        let customer = Customer::Member(id);
+        let pending = if has_pending { chain.pending_points(program.asset, &customer).await? } else { 0 };
+        Ok((chain.card(program.asset, &customer).await?, pending))
+    };
+    let mut cards = stream::iter(moved).map(|id| Box::pin(read(id))).buffered(8);
+    while let Some((card, pending)) = cards.try_next().await? {
+        held = held.saturating_sub(card.balance);
+        rest.debt = rest.debt.saturating_sub(card.debt);
+        rest.pending = rest.pending.saturating_sub(pending);
+        rest.links = rest.links.saturating_sub(card.account.is_some().into());
     }
-    Ok(())
+    let missing = Vec::from_iter(
+        [
+            (held, program.decimals, "points"),
+            (rest.pending, program.decimals, "pending points"),
+            (rest.debt, program.decimals, "owed points"),
+            (rest.links, 0, "links to wallets"),
+        ]
+        .into_iter()
+        .filter(|(units, ..)| *units > 0)
+        .map(|(units, decimals, what)| format!("{} {what}", show_amount(units, decimals))),
+    );
+    if missing.is_empty() {
+        return Ok(());
+    }
+    let why = format!("{} are under member numbers that the file does not list", missing.join(" and "));
+    Err(Failure::check("not_found", why).hint(
+        "keep the old secret, complete the file, and run the same command again. Sales during the command can also cause this",
+    ))
 }

@@ -10,7 +10,7 @@ pub use self::action::{Act, MAX_AHEAD_MS, MAX_DECIMALS, MAX_OUTPUTS};
 use self::error::Error;
 use crate::modules::prelude::*;
 use crate::point::POINT;
-use crate::settlement::move_cover;
+use crate::settlement::{Escrow, begin_escrow, end_escrow, move_cover};
 
 const SCHEDULED: &str = "scheduled";
 
@@ -81,6 +81,7 @@ impl Module for Assets {
                 }
                 context.check_account(&to)?;
                 context.transfer((&sender, &scheduled()), asset, units)?;
+                begin_escrow(context, asset, Escrow { units, until_ms: at_ms })?;
                 let due = encode(&(asset, to, units));
                 if context.protocol() >= 4 {
                     context.appoint(to);
@@ -94,6 +95,7 @@ impl Module for Assets {
                     .cancel_named(Priority::User, Time(at_ms), &(sender, transaction))
                     .filter(|_| context.time.0 < at_ms);
                 let (asset, _, units): Self::Due = decoded(&due.ok_or(Error::NotScheduled)?)?;
+                end_escrow(context, asset, sender, Escrow { units, until_ms: at_ms })?;
                 Self::run_due((asset, sender, units), context)?;
             }
         }

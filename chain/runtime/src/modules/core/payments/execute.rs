@@ -9,7 +9,7 @@ use super::state::{MAX_REFERENCE, REFERENCE_RULE, REFERENCES, Referenced};
 use crate::issuers::check_issuer;
 use crate::members::is_suspended;
 use crate::modules::prelude::*;
-use crate::settlement::move_cover;
+use crate::settlement::{Escrow, begin_escrow, end_escrow, move_cover};
 
 /// Executes an action, and returns the id of the hold that it places.
 pub(super) fn apply(act: &Act, context: &mut Context<'_, '_>) -> Outcome<Option<u64>> {
@@ -36,6 +36,7 @@ pub(super) fn apply(act: &Act, context: &mut Context<'_, '_>) -> Outcome<Option<
                 return Err(context.reject(Code::OutOfBounds, reason).into());
             }
             let until_ms = context.time.plus(duration_ms).0;
+            begin_escrow(context, asset, Escrow { units, until_ms })?;
             return Ok(Some(context.place_hold(HoldTerms {
                 payer: sender,
                 payee: to,
@@ -46,7 +47,7 @@ pub(super) fn apply(act: &Act, context: &mut Context<'_, '_>) -> Outcome<Option<
         }
         // Only a key from the council can act for a suspended member. It takes back what a thief has reserved.
         Act::Void { hold } if is_suspended(context, &sender) && context.hold(hold)?.payer == sender => {
-            context.void(hold)?
+            void(context, hold)?
         }
         Act::Capture { hold, .. }
             if context.protocol() >= 4 && is_suspended(context, &context.hold(hold)?.payer) =>
@@ -58,13 +59,22 @@ pub(super) fn apply(act: &Act, context: &mut Context<'_, '_>) -> Outcome<Option<
         }
         Act::Capture { hold, units } if context.protocol() < 4 => context.capture(hold, units)?,
         Act::Capture { hold, units } => {
-            let HoldTerms { payer, asset, .. } = context.hold(hold)?;
+            let HoldTerms { payer, asset, units: held, until_ms, .. } = context.hold(hold)?;
             context.capture(hold, units)?;
+            end_escrow(context, asset, payer, Escrow { units: held, until_ms })?;
             move_cover(context, asset, payer, Some(sender), units)?;
         }
-        Act::Void { hold } => context.void(hold)?,
+        Act::Void { hold } => void(context, hold)?,
     }
     Ok(None)
+}
+
+fn void(context: &mut Context<'_, '_>, hold: u64) -> Outcome {
+    if context.protocol() >= 4 {
+        let HoldTerms { payer, asset, units, until_ms, .. } = context.hold(hold)?;
+        end_escrow(context, asset, payer, Escrow { units, until_ms })?;
+    }
+    Ok(context.void(hold)?)
 }
 
 /// Runs `first_use` and stores the sender's reference, unless it has been used.

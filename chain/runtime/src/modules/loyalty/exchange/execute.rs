@@ -12,6 +12,28 @@ use crate::points;
 use crate::settlement::{self, LineKind, Posting, check_standing};
 use crate::wmall::pay_income;
 
+/// The POINT that a sale of points gives.
+#[derive(Clone, Copy)]
+pub(crate) struct Proceeds {
+    pub(crate) point: u64,
+    /// Whether the deposit returned the purchase price, because it cannot pay the current one.
+    is_refund: bool,
+}
+
+impl Proceeds {
+    /// Like [`within_limit`], but names a refund as the cause.
+    pub(crate) fn within_limit(self, context: &mut Context<'_, '_>, holds: bool) -> Outcome {
+        if self.is_refund && !holds {
+            let reason = format!(
+                "the merchant's deposit can only return the purchase price, {}; allow more slippage to accept it",
+                in_point(&self.point)
+            );
+            return Err(context.reject(Error::Slippage.into(), reason));
+        }
+        within_limit(holds)
+    }
+}
+
 impl Market {
     /// Returns the market of a merchant's points. New exposure to the merchant `needs_standing`. A merchant that
     /// has lost its standing cannot post rates, so its last one does not go stale.
@@ -45,31 +67,26 @@ impl Market {
     }
 
     /// Sells the sender's points, and returns the proceeds. It emits no event, so that the mall can use it.
-    pub(crate) fn take(&self, context: &mut Context<'_, '_>, units: u64) -> Outcome<u64> {
+    pub(crate) fn take(&self, context: &mut Context<'_, '_>, units: u64) -> Outcome<Proceeds> {
         let mut value = self.price(BPS).proceeds(units).ok_or(Code::Overflow)?;
         let mut point = self.bid().proceeds(units).ok_or(Code::Overflow)?;
-        if let Some(paid) = settlement::refund_instead(context, self, units, value)? {
+        let refund = settlement::refund_instead(context, self, units, value)?;
+        if let Some(paid) = refund {
             point = portion(point, paid, value);
             value = paid;
-            // The seller sees this if the lower price breaks its limit.
-            let reason = format!(
-                "the merchant's deposit can only return the purchase price, {}; allow more slippage to accept it",
-                in_point(&point)
-            );
-            context.reject((), reason);
         }
         ensure(point != 0, Error::TradeTooSmall)?;
         let seller = context.sender;
         context.burn(&seller, self.program.asset, units)?;
         self.post(context, LineKind::PointsSold, value, units)?;
         pay_income(context, &seller, Some(self.program.merchant), value.saturating_sub(point))?;
-        Ok(point)
+        Ok(Proceeds { point, is_refund: refund.is_some() })
     }
 
-    pub(super) fn sell(&self, context: &mut Context<'_, '_>, units: u64) -> Outcome<u64> {
-        let point = self.take(context, units)?;
-        emit(context, NAME, &Event::Sold { asset: self.program.asset, units, point });
-        Ok(point)
+    pub(super) fn sell(&self, context: &mut Context<'_, '_>, units: u64) -> Outcome<Proceeds> {
+        let proceeds = self.take(context, units)?;
+        emit(context, NAME, &Event::Sold { asset: self.program.asset, units, point: proceeds.point });
+        Ok(proceeds)
     }
 
     /// Buys points for the sender, and returns their cost.
@@ -130,10 +147,13 @@ pub(super) fn convert(
     from: &AccountId,
     to: &AccountId,
     units: u64,
-) -> Outcome<u64> {
+    limit: u64,
+) -> Outcome {
     require(context, from != to, "a conversion needs two different merchants")?;
     let from = Market::open(context, from, false)?;
     let to = Market::open(context, to, true)?;
-    let bought = to.ask().affordable(from.sell(context, units)?).ok_or(Code::Overflow)?;
-    to.buy(context, bought).map(|_| bought)
+    let proceeds = from.sell(context, units)?;
+    let bought = to.ask().affordable(proceeds.point).ok_or(Code::Overflow)?;
+    to.buy(context, bought)?;
+    proceeds.within_limit(context, bought >= limit)
 }

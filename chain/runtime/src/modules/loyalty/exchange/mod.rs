@@ -56,14 +56,15 @@ impl Module for Exchange {
                 change_rate(context, &merchant, |_, rate| Ok(Rate { mode, ..rate.ok_or(Error::NoRate)? }))
             }
             Act::Sell { merchant, units, reference, .. } => once(context, &reference, &body, |context| {
-                within_limit(Market::open(context, &merchant, false)?.sell(context, units)? >= limit)
+                let proceeds = Market::open(context, &merchant, false)?.sell(context, units)?;
+                proceeds.within_limit(context, proceeds.point >= limit)
             }),
             Act::Buy { merchant, units, reference, .. } => once(context, &reference, &body, |context| {
                 within_limit(Market::open(context, &merchant, true)?.buy(context, units)? <= limit)
             }),
-            Act::Convert { from, to, units, reference, .. } => once(context, &reference, &body, |context| {
-                within_limit(convert(context, &from, &to, units)? >= limit)
-            }),
+            Act::Convert { from, to, units, reference, .. } => {
+                once(context, &reference, &body, |context| convert(context, &from, &to, units, limit))
+            }
         }
     }
 

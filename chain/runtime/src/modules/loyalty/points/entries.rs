@@ -1,6 +1,7 @@
 //! Records a till's awards, reversals and redemptions, each once.
 
 use super::error::Error;
+use super::links::on_other_card;
 use super::pending::{self, Sale};
 use super::state::{
     CUSTODY, Card, Change, Customer, ENTRIES, Entry, Event, ISSUER, NAME, PENDING, PROGRAMS, Program,
@@ -136,8 +137,10 @@ pub(super) fn apply(
         let moved = context.supply(asset)?.abs_diff(before);
         let wallet = if let Customer::Account(account) = customer { Some(account) } else { card.account };
         if let Some(wallet) = wallet.filter(|_| !matches!(change, Change::Award { .. })) {
-            let left = context.holding(&wallet, asset).balance.saturating_add(card.balance);
-            crate::settlement::trim_cover(context, program.merchant, wallet, moved, left)?;
+            crate::settlement::trim_cover(context, program.merchant, wallet, moved, |context| {
+                let on_cards = card.balance.saturating_add(on_other_card(context, asset, wallet, customer));
+                context.holding(&wallet, asset).balance.saturating_add(on_cards)
+            })?;
         }
         Totals::update(context, &program.merchant, |totals| {
             let total = match change {

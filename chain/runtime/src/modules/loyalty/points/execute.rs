@@ -5,8 +5,8 @@ use wmall_ledger::{AssetTerms, MAX_NAME};
 use super::entries::MAX_ENTRIES;
 use super::error::Error;
 use super::state::{
-    CARDS, Customer, Event, ISSUER, MAX_POINTS_DECIMALS, MERCHANTS, MOVED, MemberId, NAME, PENDING_UNITS,
-    PROGRAMS, Program, Totals, program,
+    CARDS, Customer, Event, ISSUER, MAX_POINTS_DECIMALS, MERCHANTS, MOVED, MemberId, MemberTotals, NAME,
+    PENDING_UNITS, PROGRAMS, Program, Totals, program,
 };
 use crate::members::{self, Role};
 use crate::modules::prelude::*;
@@ -83,6 +83,9 @@ pub(super) fn rekey(
             card.balance = add(card.balance, newer.balance)?;
             card.debt = add(card.debt, newer.debt)?;
             card.offered = newer.offered.or(card.offered);
+            if card.account.and(newer.account).is_some() {
+                MemberTotals::update(context, asset, |totals| totals.links = totals.links.saturating_sub(1));
+            }
             if newer.account.is_some() {
                 card.account = newer.account;
                 card.forwarded = newer.forwarded;

@@ -85,3 +85,17 @@ pub(super) fn give_back(context: &mut Context<'_, '_>, merchant: &AccountId, uni
     context.put(&PROGRAMS, merchant, &program);
     Ok(())
 }
+
+/// Returns the points on the card that is linked to `wallet`, unless that is the card of `customer`.
+pub(super) fn on_other_card(
+    context: &Context<'_, '_>,
+    asset: AssetId,
+    wallet: AccountId,
+    customer: Customer,
+) -> u64 {
+    let linked =
+        context.get(&LINKS, &(asset, wallet)).map(|member| Customer::Member(member).current(context, asset));
+    let other = linked.filter(|linked| *linked != customer.current(context, asset));
+    let card = other.and_then(|other| context.get(&CARDS, &other.position(asset)));
+    card.filter(|card| card.account == Some(wallet)).map_or(0, |card| card.balance)
+}

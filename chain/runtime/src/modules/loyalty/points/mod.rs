@@ -17,8 +17,8 @@ pub(crate) use self::execute::{award_purchase, issue_bought};
 use self::query::Query;
 pub(crate) use self::state::program;
 pub use self::state::{
-    CARDS, Card, Change, Customer, ENTRIES, ENTRY_CONFLICT, Entry, Event, MAX_POINTS_DECIMALS, MERCHANTS,
-    MemberId, PENDING_UNITS, PROGRAMS, Program, Recorded, members_account,
+    CARDS, Card, Change, Customer, ENTRIES, ENTRY_CONFLICT, Entry, Event, MAX_POINTS_DECIMALS, MEMBER_TOTALS,
+    MERCHANTS, MemberId, MemberTotals, PENDING_UNITS, PROGRAMS, Program, Recorded, members_account,
 };
 pub(crate) use self::state::{TOTALS, Totals};
 use crate::modules::prelude::*;
@@ -90,6 +90,12 @@ impl Module for Points {
             if pending != state.get(&TOTALS, &merchant)?.unwrap_or_default().pending.into() {
                 return Ok(Some(format!("the pending awards of asset {asset} do not add up")));
             }
+            let of_members = state.get(&MEMBER_TOTALS, &MemberTotals::position(asset))?.unwrap_or_default();
+            let links = cards.iter().filter(|card| card.account.is_some()).count() as u64;
+            if of_members.debt > debt || u128::from(of_members.pending) > pending || of_members.links > links
+            {
+                return Ok(Some(format!("the totals of the member numbers of asset {asset} are too high")));
+            }
             let totals =
                 (sum(cards.iter().map(|card| card.balance)), sum(cards.iter().map(|card| card.debt)));
             if totals != (held.into(), debt.into())
@@ -102,7 +108,9 @@ impl Module for Points {
     }
 
     fn readers(key: &Key, state: Reader<'_>) -> Result<Vec<Audience>, StateError> {
-        let Some(at) = CARDS.position_of(key).or(PENDING_UNITS.position_of(key)) else {
+        let Some(at) =
+            CARDS.position_of(key).or(PENDING_UNITS.position_of(key)).or(MEMBER_TOTALS.position_of(key))
+        else {
             return Ok(Vec::new());
         };
         Ok(Vec::from_iter(state.get(&MERCHANTS, &group_of(at))?.map(Audience::Account)))

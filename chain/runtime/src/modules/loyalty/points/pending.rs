@@ -1,6 +1,6 @@
 //! Awards that wait for the end of a return period. Their points are issued only then.
 
-use super::state::{Customer, ENTRIES, PENDING, PENDING_UNITS, Program, TOTALS, Totals};
+use super::state::{Customer, ENTRIES, MemberTotals, PENDING, PENDING_UNITS, Program, TOTALS, Totals};
 use crate::modules::prelude::*;
 
 /// A sale: its merchant and its reference.
@@ -18,6 +18,9 @@ pub(super) fn count(
         units => context.put(&PENDING_UNITS, &at, &units),
     }
     Totals::update(context, &program.merchant, |totals| totals.pending = change(totals.pending));
+    if let Customer::Member(_) = customer {
+        MemberTotals::update(context, program.asset, |totals| totals.pending = change(totals.pending));
+    }
 }
 
 pub(super) fn wait(context: &mut Context<'_, '_>, sale: &Sale, ms: u64) {

@@ -120,6 +120,15 @@ impl Card {
         let result = change(context, &mut card)?;
         program.held = add(program.held.saturating_sub(before.balance), card.balance)?;
         program.debt = add(program.debt.saturating_sub(before.debt), card.debt)?;
+        let links = |card: &Self| u64::from(card.account.is_some());
+        if matches!(customer, Customer::Member(_))
+            && (card.debt != before.debt || links(&card) != links(&before))
+        {
+            MemberTotals::update(context, program.asset, |totals| {
+                totals.debt = totals.debt.saturating_sub(before.debt).saturating_add(card.debt);
+                totals.links = totals.links.saturating_sub(links(&before)).saturating_add(links(&card));
+            });
+        }
         match card {
             _ if card == before => {}
             _ if card == Self::default() => context.delete(&CARDS, &at),
@@ -263,6 +272,37 @@ impl Totals {
             let mut totals = context.get(&TOTALS, merchant).unwrap_or_default();
             change(&mut totals);
             context.put(&TOTALS, merchant, &totals);
+        }
+    }
+}
+
+/// The sums over the member numbers of each asset; see [`MemberTotals::position`].
+pub const MEMBER_TOTALS: Table<Position, MemberTotals> = Table::new(POINTS_MODULE, "member-totals");
+
+/// What a merchant's member numbers have besides their balances. Debts and links from before protocol 4 may be missing.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
+#[non_exhaustive]
+pub struct MemberTotals {
+    /// The units that they owe.
+    pub debt: u64,
+    /// The units of their pending awards.
+    pub pending: u64,
+    /// How many of them are linked to a wallet.
+    pub links: u64,
+}
+
+impl MemberTotals {
+    /// Returns the position of an asset in [`MEMBER_TOTALS`].
+    pub fn position(asset: AssetId) -> Position {
+        position(asset.0, 0)
+    }
+
+    pub(super) fn update(context: &mut Context<'_, '_>, asset: AssetId, change: impl FnOnce(&mut Self)) {
+        if context.protocol() >= 4 {
+            let at = Self::position(asset);
+            let mut totals = context.get(&MEMBER_TOTALS, &at).unwrap_or_default();
+            change(&mut totals);
+            context.put(&MEMBER_TOTALS, &at, &totals);
         }
     }
 }

@@ -176,7 +176,7 @@ pub(super) fn liquidate(context: &mut Context<'_, '_>, merchant: &AccountId) -> 
     // The basket is the seller.
     let pot = context.pot(POT);
     context.sender = pot;
-    let proceeds = market.take(context, units)?;
+    let proceeds = market.take(context, units)?.point;
     let (sold, received) = context.get(&LIQUIDATED, &listing.asset).unwrap_or_default();
     context.put(
         &LIQUIDATED,

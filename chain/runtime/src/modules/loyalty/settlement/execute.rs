@@ -1,7 +1,7 @@
 //! Executes the actions of the settlement module.
 
 use super::error::Error;
-use super::liability::{BOUGHT, Lot};
+use super::liability::{Escrow, Lot};
 use super::parameters::ARBITRATION;
 use super::periods::{self, Event, NAME, load, save, transfer};
 use super::sales::Sale;
@@ -10,7 +10,6 @@ use crate::members::{self, Member, Role};
 use crate::modules::prelude::*;
 use crate::payments::MAX_MEMO;
 use crate::point::in_point;
-use crate::points::MERCHANTS;
 
 const REASON_RULE: &str = "a reason has 1 to 256 bytes, without control characters";
 
@@ -33,6 +32,7 @@ pub(super) enum Request {
     Sale(Sale),
     Spent { merchant: AccountId, from: AccountId, to: Option<AccountId>, points: u64 },
     Bought { merchant: AccountId, lot: Lot },
+    Escrows { merchant: AccountId, owner: AccountId, escrows: Vec<Escrow> },
 }
 
 /// Makes a movement, and adds it to the merchant's open statement. The calling module must be in [`POSTERS`](super::POSTERS).
@@ -131,61 +131,4 @@ pub(super) fn rule(
     let rule = format!("a refund cannot exceed the statement's fee of {}", in_point(&fee));
     require(context, ruling.refund <= fee, &rule)?;
     periods::pay(context, &merchant, Statement { ruling: Some(ruling), ..statement })
-}
-
-/// Reports that the sender has spent points, so that the deposit need not cover them as bought ones.
-pub(crate) fn release_cover(context: &mut Context<'_, '_>, merchant: &AccountId, points: u64) -> Outcome {
-    if context.protocol() < 4 {
-        return Ok(());
-    }
-    call(
-        context,
-        SETTLEMENT_MODULE,
-        &Request::Spent { merchant: *merchant, from: context.sender, to: None, points },
-    )
-}
-
-/// Reports that `from` has transferred or burnt units of an asset, in case they are bought points.
-pub(crate) fn move_cover(
-    context: &mut Context<'_, '_>,
-    asset: AssetId,
-    from: AccountId,
-    to: Option<AccountId>,
-    points: u64,
-) -> Outcome {
-    let merchant =
-        if context.protocol() >= 4 { context.get(&MERCHANTS, &Position(asset.0.into())) } else { None };
-    let bought = merchant.filter(|merchant| context.get(&BOUGHT, &(*merchant, from)).is_some());
-    bought.map_or(Ok(()), |merchant| {
-        call(context, SETTLEMENT_MODULE, &Request::Spent { merchant, from, to, points })
-    })
-}
-
-/// Reports that the sender has bought points from the basket.
-pub(crate) fn add_cover(
-    context: &mut Context<'_, '_>,
-    merchant: AccountId,
-    points: u64,
-    paid: u64,
-) -> Outcome {
-    if context.protocol() < 4 || paid == 0 {
-        return Ok(());
-    }
-    call(context, SETTLEMENT_MODULE, &Request::Bought { merchant, lot: Lot { points, paid } })
-}
-
-/// Releases the cover of points that a till has burnt. `left` is the account's remaining balance of points.
-/// Awarded points count as burnt before bought points.
-pub(crate) fn trim_cover(
-    context: &mut Context<'_, '_>,
-    merchant: AccountId,
-    from: AccountId,
-    burnt: u64,
-    left: u64,
-) -> Outcome {
-    match context.get(&BOUGHT, &(merchant, from)).map_or(0, |lot| lot.points.saturating_sub(left).min(burnt))
-    {
-        0 => Ok(()),
-        points => call(context, SETTLEMENT_MODULE, &Request::Spent { merchant, from, to: None, points }),
-    }
 }

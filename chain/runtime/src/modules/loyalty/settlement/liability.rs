@@ -17,8 +17,18 @@ pub const LIABILITIES: Table<Position, Liability> = Table::new(SETTLEMENT_MODULE
 const BOOKS: Table<AccountId, Book> = Table::new(SETTLEMENT_MODULE, "books");
 /// The units that each account has bought from each merchant, and has not sold or spent since.
 pub(super) const BOUGHT: Table<(AccountId, AccountId), Lot> = Table::new(SETTLEMENT_MODULE, "bought");
+/// The points that an account in [`BOUGHT`] has in holds and scheduled transfers.
+pub(super) const ESCROWS: Table<(AccountId, AccountId), Vec<Escrow>> =
+    Table::new(SETTLEMENT_MODULE, "escrows");
 /// The statements from before protocol 4 whose purchases still count.
 const INHERITED_PERIODS: u32 = 36;
+
+/// A hold or a scheduled transfer.
+#[derive(Clone, Copy, PartialEq, Encode, Decode)]
+pub(crate) struct Escrow {
+    pub(crate) units: u64,
+    pub(crate) until_ms: u64,
+}
 
 /// Bought points, and the POINT that was paid for them.
 #[derive(Clone, Copy, Default, Encode, Decode)]
@@ -273,6 +283,7 @@ fn change_bought(
     let key = (*merchant, account);
     let own = context.get(&BOUGHT, &key).unwrap_or_default().with(lot, combine);
     if own.points == 0 {
+        context.delete(&ESCROWS, &key);
         context.delete(&BOUGHT, &key)
     } else {
         context.put(&BOUGHT, &key, &own)

@@ -1,6 +1,7 @@
 //! The settlement module: merchants' deposits, and the statements that record every change of them.
 
 mod action;
+mod cover;
 mod error;
 mod execute;
 mod liability;
@@ -11,14 +12,13 @@ mod sales;
 mod state;
 
 pub use self::action::Act;
+pub(crate) use self::cover::{add_cover, begin_escrow, end_escrow, move_cover, release_cover, trim_cover};
 use self::error::Error;
 pub use self::execute::obstacle;
-pub(crate) use self::execute::{
-    Posting, add_cover, check_standing, move_cover, post, record_sale, release_cover, trim_cover,
-};
+pub(crate) use self::execute::{Posting, check_standing, post, record_sale};
 use self::execute::{Request, deposit, dispute, rule, unpaid, withdraw};
+pub(crate) use self::liability::{Escrow, has_wound_down, refund_instead, unreserved};
 pub use self::liability::{LIABILITIES, Liability};
-pub(crate) use self::liability::{has_wound_down, refund_instead, unreserved};
 use self::periods::{Due, Event, load, save, transfer};
 use self::query::Query;
 pub use self::query::overdue;
@@ -105,7 +105,13 @@ impl Module for Settlement {
             Request::Bought { merchant, lot } if caller == RESERVE_MODULE => {
                 return liability::adopt(context, &merchant, lot);
             }
-            Request::Sale(_) | Request::Spent { .. } | Request::Bought { .. } => {
+            Request::Escrows { merchant, owner, escrows }
+                if [ASSETS_MODULE, PAYMENTS_MODULE].contains(&caller) =>
+            {
+                context.put(&liability::ESCROWS, &(merchant, owner), &escrows);
+                return Ok(());
+            }
+            Request::Sale(_) | Request::Spent { .. } | Request::Bought { .. } | Request::Escrows { .. } => {
                 return Err(Fault::Forbidden.into());
             }
         };

@@ -51,6 +51,12 @@ impl Chain {
         assert_eq!(self.outcome(who, who, body), name);
     }
 
+    fn reason(&mut self, who: u8, body: Body) -> String {
+        let draft = self.by(who, body);
+        let next = (wmall_rbft::Sequence(self.sequence + 1), wmall_rbft::Time(self.time()));
+        wmall_ledger::simulate(&Modules, &self.state, &draft, next).unwrap().reason.unwrap_or_default()
+    }
+
     fn allowance(&self, who: u8) -> u64 {
         Reader(&self.state).allowance(&account(who)).unwrap()
     }

@@ -119,6 +119,14 @@ fn neither_a_new_rate_nor_a_gift_uncovers_bought_points() {
     chain.copy().ok(CAROL, sell(TEA, 1000));
     chain.ok(TEA, set_rate(TEA, PRICES[0] * 6 / 5, DAY));
     chain.pass(HOUR);
+    let strict = crate::exchange::Act::Sell {
+        merchant: account(TEA),
+        units: 6000,
+        limit: u64::MAX,
+        reference: String::new(),
+    };
+    assert!(chain.reason(BOB, strict.body()).contains("purchase price"));
+    assert_eq!(chain.reason(BOB, sell(TEA, 6000)), "");
     chain.ok(BOB, sell(TEA, 6000));
     assert_eq!(
         chain.has(BOB, POINT),
@@ -230,4 +238,46 @@ fn after_the_claim_period_only_the_basket_reaches_its_cover() {
     chain.fails(ALICE, sell(TEA, 100), "empty_deposit");
     chain.ok(BOB, Reserve::Liquidate { merchant: account(TEA) }.body());
     assert!(chain.deposit(TEA).open.closing < 200);
+}
+
+#[test]
+fn a_reversal_leaves_the_cover_of_bought_points_that_are_outside_the_wallet() {
+    let mut chain = Chain::consortium().upgraded();
+    chain.ok(TEA, award(TEA, "other", wallet(DAVE), 9000));
+    chain.ok(TEA, offer(TEA, 1, ALICE));
+    [accept(TEA), buy(TEA, 5000)].into_iter().for_each(|body| chain.ok(ALICE, body));
+    let asset = asset(TEA);
+    let hold =
+        Payment::Hold { asset, to: account(BOB), units: 5000, duration_ms: HOUR, note: Default::default() }
+            .body();
+    let refund = record(TEA, "refund", Change::Reverse { sale: "sale".into(), units: None });
+    for outside in [
+        Points::Return { merchant: account(TEA), units: 5000, reference: String::new() }.body(),
+        Act::Schedule { asset, to: account(BOB), units: 5000, at_ms: chain.time() + HOUR }.body(),
+        hold.clone(),
+    ] {
+        let mut chain = chain.copy();
+        chain.ok(ALICE, outside);
+        chain.ok(TEA, award(TEA, "sale", wallet(ALICE), 2000));
+        chain.ok(TEA, refund.clone());
+        chain.fails(DAVE, sell(TEA, 2000), "empty_deposit");
+    }
+    chain.ok(ALICE, hold);
+    chain.ok(TEA, award(TEA, "one", wallet(ALICE), 1));
+    chain
+        .ok(ALICE, Act::Schedule { asset, to: account(BOB), units: 1, at_ms: chain.time() + 9 * DAY }.body());
+    for is_voided in [true, false] {
+        let mut chain = chain.copy();
+        if is_voided {
+            chain.ok(BOB, Payment::Void { hold: 1 }.body())
+        } else {
+            chain.pass(2 * HOUR)
+        }
+        chain.ok(
+            ALICE,
+            Points::Return { merchant: account(TEA), units: 2000, reference: String::new() }.body(),
+        );
+        chain.ok(TEA, record(TEA, "lunch", Change::Redeem { member: MemberId([1; 16]), units: 2000 }));
+        chain.ok(DAVE, sell(TEA, 2000));
+    }
 }

@@ -141,6 +141,19 @@ fn a_new_member_secret_keeps_cards_sales_and_links() {
     chain.fails(TEA, rekey(2, 1), "out_of_bounds");
     chain.ok(CAROL, accept(TEA));
     assert_eq!(chain.has(CAROL, asset(TEA)), 80);
+    chain.ok(TEA, record(TEA, "debt", Change::Deduct { member: MemberId([3; 16]), units: 7 }));
+    chain.ok(TEA, offer(TEA, 3, DAVE));
+    chain.ok(DAVE, accept(TEA));
+    let totals = |chain: &Chain| {
+        let at = crate::points::MemberTotals::position(asset(TEA));
+        Reader(&chain.state)
+            .get(&crate::points::MEMBER_TOTALS, &at)
+            .unwrap()
+            .map(|found| [found.debt, found.links])
+    };
+    assert_eq!(totals(&chain), Some([7, 2]));
+    chain.ok(TEA, rekey(2, 3));
+    assert_eq!(totals(&chain), Some([7, 1]));
 }
 
 #[test]
