@@ -165,7 +165,11 @@ fn objects_and_keys_come_from_minio_and_a_damaged_copy_is_found() {
     let Some(minio) = Minio::start(&cluster) else { return };
     let large = bytes(1, 17 << 20);
     let headers = [("content-type", "text/plain"), ("x-amz-meta-tea", "green")];
-    let original = minio.s3.send("PUT /offsite/in/page", &headers, b"page").is(200);
+    let expires = "Wed, 21 Oct 2099 07:28:00 GMT";
+    let original = minio
+        .s3
+        .send("PUT /offsite/in/page", &[headers[0], headers[1], ("expires", expires)], b"page")
+        .is(200);
     for (name, content) in [("large", &large[..]), ("empty", b""), ("directory/", b"")] {
         minio.s3.put(&format!("/offsite/in/{name}"), content).is(200);
     }
@@ -178,6 +182,7 @@ fn objects_and_keys_come_from_minio_and_a_damaged_copy_is_found() {
         ("own s3://offsite/outer/inner/deep", "inside another mirror"),
         ("small s3://offsite/outer --delete", "contains another mirror"),
         ("small/typo s3://offsite/other", "has no objects"),
+        ("s3://absent/x small", "NoSuchBucket: "),
     ] {
         assert!(minio.mirror(&cluster, line).to_string().contains(reason), "{line}");
     }
@@ -220,6 +225,16 @@ fn objects_and_keys_come_from_minio_and_a_damaged_copy_is_found() {
     assert_eq!(cids(&cluster, "back"), cids(&cluster, "own"));
     cluster.assert_content("back/large", &large);
     assert_eq!(operator.call("GET /back/long").header("x-amz-meta-long"), long);
+    assert_eq!(operator.call("GET /back/page").header("expires"), expires);
+    cluster.run(&words("rm own/.wmall/bucket.json"));
+    // MinIO cannot store a key such as `a//b`, so the gateway is the source.
+    let (key, secret) = operator.key.clone().unwrap();
+    let odd = summary(mirror(&cluster, "s3://own odd").envs([
+        ("AWS_ENDPOINT_URL", format!("http://{}", operator.address)),
+        ("AWS_ACCESS_KEY_ID", key),
+        ("AWS_SECRET_ACCESS_KEY", secret),
+    ]));
+    assert_eq!([&odd["copied"], &odd["failed"]], [4, 2]);
     for reply in [copy, operator.call("GET /back/page")] {
         assert_eq!(headers.map(|(name, _)| (name, reply.header(name))), headers);
     }

@@ -65,7 +65,9 @@ impl ClusterBucket {
     /// Returns the settings for a copy. An empty directory is more likely a mistyped one.
     pub(crate) async fn source_settings(&self) -> Result<Settings> {
         let settings = self.settings().await?;
-        if !self.prefix.is_empty() && self.list().try_next().await?.is_none() {
+        if !self.prefix.is_empty()
+            && self.client.list(self.bucket.clone(), self.prefix.clone(), None, 1).await?.0.is_empty()
+        {
             let reason = format!("{}/{} has no objects", self.bucket, self.prefix);
             return Err(error(
                 ErrorCode::NotFound,

@@ -13,6 +13,7 @@ mod object;
 mod pass;
 mod s3;
 mod s3_format;
+mod s3_responses;
 mod side;
 
 pub use chain::{ChainExtent, limit_to_complete_blocks};

@@ -274,8 +274,8 @@ impl Mirror {
             None => {
                 return Err(error(
                     ErrorCode::NotFound,
-                    "it was just removed, or its key has a `/` at either end, or `.wmall` as a directory",
-                    "rename it",
+                    "it was just removed, or its key has a control character, `//`, a `/` at either end, or a directory `.`, `..` or `.wmall`",
+                    "rename it, or copy it to a gateway with an S3 client",
                 ));
             }
         };

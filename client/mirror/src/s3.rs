@@ -17,6 +17,7 @@ use wmall_proto::{ErrorCode, codec};
 
 use crate::object::{Content, Listed, Object, Result, Settings, check_keyring, cid_of, error};
 use crate::s3_format::{OWN, decode_settings, encode_settings, foreign, key_of, name_of, native};
+use crate::s3_responses::{Connector, Expires};
 
 /// Bytes per request. An upload uses larger parts if it would need more than `MAX_PARTS`.
 pub(crate) const PART_BYTES: u64 = 8 << 20;
@@ -49,7 +50,7 @@ fn failed(why: object_store::Error) -> ClientError {
         }
         E::InvalidPath { .. } => (
             ErrorCode::BadRequest,
-            "a key on the S3 service has `//`, `.` or `..` in its path, or a control character; rename it",
+            "choose a prefix without `//`, control characters, and `.` or `..` as a directory",
         ),
         _ => (
             ErrorCode::Unavailable,
@@ -118,6 +119,7 @@ impl S3Bucket {
         let label = format!("s3://{bucket}/{prefix} at {}", host.trim_end_matches('/'));
         let builder = builder
             .with_bucket_name(bucket)
+            .with_http_connector(Connector)
             .with_allow_http(endpoint.is_some_and(|url| url.starts_with("http://")))
             // A request carries one part, which may share a slow link with others.
             .with_config(Key::Client(ClientConfigKey::Timeout), "10m")
@@ -171,10 +173,12 @@ impl S3Bucket {
         let mut parent = String::new();
         for directory in self.prefix.split_inclusive('/') {
             let key = format!("{parent}{OWN}/{SETTINGS}");
-            if let Ok(path) = Path::parse(&key)
-                && let Ok(bytes) = self.store.get_range(&path, 0..MAX_OWN_BYTES).await
-                && decode_settings(&bytes).is_some_and(|outer| outer.name != bucket)
-            {
+            let path = Path::parse(&key).map_err(|why| failed(why.into()))?;
+            let stored = match self.store.get_range(&path, 0..MAX_OWN_BYTES).await {
+                Err(object_store::Error::PermissionDenied { .. }) => None,
+                stored => found(stored)?,
+            };
+            if stored.and_then(|bytes| decode_settings(&bytes)).is_some_and(|outer| outer.name != bucket) {
                 let hint = format!("choose a prefix outside it, or delete {key} if that mirror is retired");
                 return Err(error(
                     ErrorCode::AlreadyExists,
@@ -239,8 +243,13 @@ impl S3Bucket {
             s3_etag: head.meta.e_tag.clone(),
         };
         let Some(cid) = own(CID) else {
+            let expires = head.extensions.get().cloned().map(|Expires(value)| value);
             return Ok(Some(Object {
-                attributes: Some(foreign(object.s3_etag.as_deref().unwrap_or_default(), &head.attributes)),
+                attributes: Some(foreign(
+                    object.s3_etag.as_deref().unwrap_or_default(),
+                    &head.attributes,
+                    expires,
+                )),
                 ..object
             }));
         };

@@ -67,7 +67,7 @@ pub(crate) fn native(attributes: &Attributes) -> object_store::Attributes {
 }
 
 /// Returns the attributes of an object that no mirror wrote.
-pub(crate) fn foreign(etag: &str, native: &object_store::Attributes) -> Attributes {
+pub(crate) fn foreign(etag: &str, native: &object_store::Attributes, expires: Option<Vec<u8>>) -> Attributes {
     let name = |attribute: &Attribute| match attribute {
         Attribute::Metadata(name) => Some(format!("{USER_METADATA}{name}")),
         _ => CONTENT_HEADERS.into_iter().find(|(_, known)| known == attribute).map(|(name, _)| name.into()),
@@ -75,6 +75,7 @@ pub(crate) fn foreign(etag: &str, native: &object_store::Attributes) -> Attribut
     let mut headers = Vec::from_iter(
         native.iter().filter_map(|(attribute, value)| Some((name(attribute)?, value.as_bytes().to_vec()))),
     );
+    headers.extend(expires.map(|value| ("expires".into(), value)));
     headers.sort();
     Attributes { etag: etag.trim_matches('"').into(), headers }
 }

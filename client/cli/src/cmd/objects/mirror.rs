@@ -71,6 +71,9 @@ async fn side(context: &Context, place: &str, config: Option<PathBuf>) -> Outcom
             return Err(Failure::usage(format!("s3://{place} takes no client configuration"))
                 .hint("name a cluster's bucket without s3://"));
         }
+        (None, Some(file)) if !file.is_file() => {
+            return Err(Failure::usage(format!("{} is not a file", file.display())).hint("--source-config and --dest-config take the client.toml that `wmall user init` wrote for that cluster"));
+        }
         (None, Some(file)) => context.with_config(file).connect().await?,
         (None, None) => context.connect().await?,
     };

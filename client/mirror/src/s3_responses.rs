@@ -1,0 +1,93 @@
+//! Prepares the responses of an S3 service for `object_store`, which drops `Expires`, quotes errors as XML, and rejects
+//! a whole listing because of one key that it cannot address.
+
+use async_trait::async_trait;
+use object_store::ClientOptions;
+use object_store::client::{
+    HttpClient, HttpConnector, HttpError, HttpRequest, HttpResponse, HttpService, ReqwestConnector,
+};
+use object_store::path::Path;
+use quick_xml::escape::{escape, unescape};
+use serde::Deserialize;
+
+use crate::s3_format::key_of;
+
+const MAX_ERROR_CHARS: usize = 300;
+
+/// The header `Expires`, in the extensions of a response.
+#[derive(Clone)]
+pub(crate) struct Expires(pub(crate) Vec<u8>);
+
+#[derive(Debug)]
+pub(crate) struct Connector;
+
+impl HttpConnector for Connector {
+    fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
+        Ok(HttpClient::new(Adapter(ReqwestConnector::default().connect(options)?)))
+    }
+}
+
+#[derive(Debug)]
+struct Adapter(HttpClient);
+
+#[async_trait]
+impl HttpService for Adapter {
+    async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        let is_listing =
+            request.uri().query().unwrap_or_default().split('&').any(|pair| pair == "list-type=2");
+        let (mut head, body) = self.0.execute(request).await?.into_parts();
+        if let Some(value) = head.headers.get("expires") {
+            head.extensions.insert(Expires(value.as_bytes().to_vec()));
+        }
+        let rewrite = match head.status.is_success() {
+            false => error_text,
+            true if is_listing => with_addressable_keys,
+            true => return Ok(HttpResponse::from_parts(head, body)),
+        };
+        Ok(HttpResponse::from_parts(head, rewrite(&String::from_utf8_lossy(&body.bytes().await?)).into()))
+    }
+}
+
+fn error_text(body: &str) -> String {
+    #[derive(Deserialize)]
+    #[serde(rename_all = "PascalCase")]
+    struct Error {
+        code: String,
+        message: String,
+    }
+    let text = quick_xml::de::from_str(body)
+        .map_or(body.into(), |Error { code, message }| format!("{code}: {message}"));
+    text.chars().filter(|c| !c.is_control()).take(MAX_ERROR_CHARS).collect()
+}
+
+/// Escapes the keys that the library would reject. The mirror then finds no such object, and reports that one as failed.
+fn with_addressable_keys(listing: &str) -> String {
+    let rewritten = |element: &str| {
+        let (key, rest) = element.split_once("</Key>")?;
+        let key = unescape(key).ok().filter(|key| Path::parse(key).is_err())?;
+        Some(format!("{}</Key>{rest}", escape(key_of(&key.replace(char::is_control, "\u{fffd}")))))
+    };
+    Vec::from_iter(listing.split("<Key>").map(|element| rewritten(element).unwrap_or_else(|| element.into())))
+        .join("<Key>")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_keys_that_cannot_be_addressed_change() {
+        let listing = |keys: [&str; 4]| keys.map(|key| format!("<C><Key>{key}</Key></C>")).concat();
+        assert_eq!(
+            with_addressable_keys(&listing(["a//b&amp;", "d/", "../x", "t&#x9;"])),
+            listing(["a/.wmall-/b&amp;", "d/", ".wmall-../x", "t\u{fffd}"])
+        );
+    }
+
+    #[test]
+    fn an_error_becomes_one_short_line() {
+        let body = "<?xml version=\"1.0\"?>\n<Error><Code>NoSuchBucket</Code><Message>a &amp; b</Message><HostId>1</HostId></Error>";
+        assert_eq!(error_text(body), "NoSuchBucket: a & b");
+        assert_eq!(error_text(&"x\n".repeat(999)), "x".repeat(MAX_ERROR_CHARS));
+    }
+}
