@@ -15,7 +15,7 @@ use wmall_state::State;
 use wmall_transport::progress;
 
 use crate::leader::not_leader;
-use crate::raft::{Peers, matched_index, reporting_advance};
+use crate::raft::{Peers, wait_for_learner};
 use crate::types::{Member, Raft, target};
 
 /// How long a membership change may make no progress. A new member that is catching up makes progress.
@@ -141,9 +141,12 @@ impl Members {
                 self.peers.greet(&target, level, HELLO_TIMEOUT).await?
             }
         };
-        let metrics = self.raft.metrics();
-        let matched = || matched_index(&metrics.borrow(), id).unwrap_or(0);
-        reporting_advance(self.raft.add_learner(id, member, true), matched).await.map_err(|e| refused(&e))?;
+        // Each membership entry makes openraft send a snapshot from its start again.
+        if present.iter().all(|(other, _)| *other != id) {
+            let added = self.raft.add_learner(id, member, false).await.map_err(|e| refused(&e))?.log_id;
+            let _ = self.raft.metrics().wait_for(|now| *now.membership_config.log_id() >= Some(added)).await;
+        }
+        wait_for_learner(&self.raft, id).await?;
         let change = ChangeMembers::AddVoterIds(BTreeSet::from([id]));
         self.raft.change_membership(change, false).await.map_err(|e| refused(&e))?;
         Ok(Response::Done)

@@ -390,10 +390,8 @@ async fn start_raft(
         max_in_snapshot_log_to_keep: u64::MAX,
         snapshot_max_chunk_size: SNAPSHOT_PART,
         // The transport ends a part that makes no progress.
-        install_snapshot_timeout: 3_600_000,
+        install_snapshot_timeout: 86_400_000,
         max_payload_entries: 64,
-        // A learner becomes a voter within this many entries of the leader. Commits may wait for it from then on.
-        replication_lag_threshold: 256,
         ..openraft::Config::default()
     };
     let settings = Arc::new(settings.validate().map_err(|e| RunError::Raft(e.to_string()))?);

@@ -332,9 +332,26 @@ impl Client {
     /// # Errors
     ///
     /// `AlreadyExists` if the id, name or address is in use, `OutOfBounds` if there are too many members,
-    /// `Timeout` if the node has not caught up within 90 seconds.
+    /// `Timeout` if the node makes no progress for 90 seconds. `PreconditionFailed` if it does not gain on the writers.
     pub async fn add_member(&self, id: u64, name: NodeName, address: Address) -> Result<(), ClientError> {
-        self.member(MemberCommand::Add { id, name, address }).await
+        const RETRIES: usize = 5;
+        const ELECTION: Duration = Duration::from_secs(5);
+        let command = MemberCommand::Add { id, name, address };
+        for _ in 0..RETRIES {
+            let started = std::time::Instant::now();
+            match self.member(command.clone()).await {
+                // A call that progress has kept alive past its timeout has no time left to try a new leader.
+                Err(why)
+                    if started.elapsed() > MEMBER_TIMEOUT
+                        && why.code().is_transient()
+                        && why.code() != ErrorCode::Timeout =>
+                {
+                    tokio::time::sleep(ELECTION).await
+                }
+                result => return result,
+            }
+        }
+        self.member(command).await
     }
 
     /// Changes the address at which the cluster reaches a metadata node.

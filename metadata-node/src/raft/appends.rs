@@ -60,7 +60,7 @@ impl Appends {
         tokio::spawn(async move {
             let response = appending.await;
             *acknowledged.lock().unwrap_or_else(PoisonError::into_inner) =
-                matches!(response, Ok(Success)).then(Instant::now);
+                matches!(response, Ok(Success | PartialSuccess(_))).then(Instant::now);
             response
         })
     }

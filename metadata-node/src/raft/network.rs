@@ -126,8 +126,7 @@ pub async fn answer(raft: &Raft, peers: &Peers, call: RaftCall) -> Result<Respon
             peers.hear(&call, vote)?;
             let entries = envelope.tail.into_iter().map(from_wire).collect::<Result<_, _>>()?;
             let request = AppendEntriesRequest { vote, prev_log_id, entries, leader_commit };
-            wait_for_applying(raft, &request).await;
-            RaftResponse::Append(outcome(raft.append_entries(request).await)?)
+            RaftResponse::Append(outcome(append_paced(raft, request).await)?)
         }
         RaftRequest::Snapshot(bytes) => {
             let Envelope { head, tail: data } = decode(bytes)?;
@@ -145,19 +144,29 @@ pub async fn answer(raft: &Raft, peers: &Peers, call: RaftCall) -> Result<Respon
     Ok(peers.answer(response))
 }
 
-/// Slows a member that is catching up. openraft queues committed entries in memory until they are applied.
-async fn wait_for_applying(raft: &Raft, request: &AppendEntriesRequest<TypeConfig>) {
+/// Appends no faster than this member applies, because openraft queues committed entries in memory until then.
+async fn append_paced(
+    raft: &Raft,
+    mut request: AppendEntriesRequest<TypeConfig>,
+) -> Result<AppendEntriesResponse<u64>, RaftError<u64>> {
     const MAX_UNAPPLIED: u64 = 512;
     const MAX_DELAY: Duration = Duration::from_millis(500);
     let index = |id: Option<openraft::LogId<u64>>| id.map_or(0, |id| id.index);
-    let queued = index(request.prev_log_id.min(request.leader_commit));
-    if !request.entries.is_empty() {
-        let mut metrics = raft.metrics();
-        let applied = metrics.wait_for(|now| {
-            queued.min(now.last_log_index.unwrap_or(0)) <= index(now.last_applied) + MAX_UNAPPLIED
-        });
-        let _ = tokio::time::timeout(MAX_DELAY, applied).await;
+    let previous = request.prev_log_id;
+    let queued = index(previous.min(request.leader_commit));
+    let mut metrics = raft.metrics();
+    let applied = metrics.wait_for(|now| {
+        queued.min(now.last_log_index.unwrap_or(0)) <= index(now.last_applied) + MAX_UNAPPLIED
+    });
+    let has_room = request.entries.is_empty() || tokio::time::timeout(MAX_DELAY, applied).await.is_ok();
+    if !has_room {
+        // The request still serves as a heartbeat, and the leader sends the entries again.
+        request.entries.clear();
     }
+    Ok(match raft.append_entries(request).await? {
+        AppendEntriesResponse::Success if !has_room => AppendEntriesResponse::PartialSuccess(previous),
+        response => response,
+    })
 }
 
 /// Encodes openraft's result for the response. A fatal error, after which Raft has stopped, becomes an RPC

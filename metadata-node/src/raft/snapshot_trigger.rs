@@ -25,6 +25,10 @@ pub(crate) async fn trigger_snapshots(
     let mut verify_at = Instant::now() + FIRST_VERIFICATION;
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
+        // During an installation the log is already purged, but openraft still reports the old snapshot.
+        if snapshots.transfers.is_receiving() {
+            continue;
+        }
         let at = positions(&raft, &snapshots);
         if Instant::now() >= verify_at {
             verify_at += DAY;

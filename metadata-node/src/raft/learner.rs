@@ -1,0 +1,75 @@
+//! Waits until a new member is close enough to the leader to vote.
+
+use std::time::{Duration, Instant};
+
+use wmall_proto::{ErrorCode, RpcError};
+
+use super::leadership::matched_index;
+use super::transfers::reporting_advance;
+use crate::types::Raft;
+
+/// A learner becomes a voter within this many entries of the leader. Commits may wait for it from then on.
+const MAX_LAG: u64 = 256;
+/// How long a learner may follow the log without getting closer.
+const MAX_WITHOUT_GAIN: Duration = Duration::from_secs(600);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// A learner's smallest lag so far, and when it was reached.
+#[derive(Default)]
+struct Closest(Option<(u64, Instant)>);
+
+impl Closest {
+    fn is_caught_up(&mut self, lag: u64, now: Instant) -> Result<bool, RpcError> {
+        self.0.take_if(|(least, _)| lag < *least);
+        if now - self.0.get_or_insert((lag, now)).1 > MAX_WITHOUT_GAIN {
+            let reason =
+                format!("the new member is {lag} entries behind, and is not faster than the writers");
+            return Err(RpcError::new(ErrorCode::PreconditionFailed, reason).hint(
+                "pause bulk uploads and moves, then run the same command again; the member keeps what it has",
+            ));
+        }
+        Ok(lag <= MAX_LAG)
+    }
+}
+
+/// Also returns if `id` is not a learner or this member does not lead, which the promotion then reports.
+pub(crate) async fn wait_for_learner(raft: &Raft, id: u64) -> Result<(), RpcError> {
+    let metrics = raft.metrics();
+    let waiting = async {
+        let mut closest = Closest::default();
+        loop {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            let now = metrics.borrow();
+            let is_learner = now.membership_config.membership().learner_ids().any(|learner| learner == id);
+            if !is_learner || now.replication.is_none() {
+                return Ok(());
+            }
+            if let Some((last, matched)) = now.last_log_index.zip(matched_index(&now, id))
+                && closest.is_caught_up(last.saturating_sub(matched), Instant::now())?
+            {
+                return Ok(());
+            }
+        }
+    };
+    reporting_advance(waiting, || matched_index(&metrics.borrow(), id).unwrap_or(0)).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_wait_lasts_only_while_the_learner_gets_closer() {
+        let started = Instant::now();
+        let run = |lags: [u64; 4]| {
+            let mut closest = Closest::default();
+            Vec::from_iter(
+                lags.into_iter()
+                    .zip(0..)
+                    .map(|(lag, step)| closest.is_caught_up(lag, started + MAX_WITHOUT_GAIN * step).ok()),
+            )
+        };
+        assert_eq!(run([4000, 4500, 3000, 9]), [false, false, false, true].map(Some));
+        assert_eq!(run([4000, 3000, 3500, 3000]), [Some(false), Some(false), Some(false), None]);
+    }
+}
