@@ -99,12 +99,24 @@ fn rules_move_and_expire_and_an_earlier_backup_finds_the_moved_objects() {
     let cluster = up("--metadata 1");
     let run = |line: &str| cluster.run(&words(line));
     run("bucket create b");
-    let files = [("b/large", bytes(1, 5 << 20)), ("b/small", bytes(2, 900))];
+    let files = [
+        ("b/large", bytes(1, 5 << 20)),
+        ("b/small", bytes(2, 900)),
+        // Its only chunk is also the first chunk of the large file.
+        ("b/start", bytes(1, 5 << 20)[..wmall_proto::chunk::DEFAULT_CHUNK_SIZE as usize].to_vec()),
+    ];
     for (name, content) in &files {
         cluster.put(&cluster.write("in", content), &[name, "--ack", "all"]);
     }
     let [backup, rebuilt] = ["backup.snap", "rebuilt.snap"].map(|name| cluster.path(name));
+    let removed =
+        [("b/undone", bytes(3, 900)), ("b/undone-large", bytes(4, 5 << 20))].map(|(name, content)| {
+            let cid = cluster.put(&cluster.write("in", &content), &[name, "--ack", "all"]);
+            run(&format!("rm {name}"));
+            (name, cid, content)
+        });
     run(&format!("meta snapshot save {backup}"));
+    removed.iter().for_each(|(name, ..)| _ = run(&format!("undelete {name}")));
     cluster.put(&cluster.write("in", b""), &["b/tmp/x"]);
     cluster.devnet("kill", "data-3", &[]);
     run("bucket lifecycle set b tidy --prefix tmp/ --older-than 1s --expire");
@@ -124,6 +136,12 @@ fn rules_move_and_expire_and_an_earlier_backup_finds_the_moved_objects() {
     cluster.devnet("start", "metadata-1", &[]);
     cluster.wait_status("the disks are scanned", LONG, wmall_tests::status::all_stable);
     for (name, content) in &files {
+        cluster.assert_content(name, content);
+    }
+    let pinned = std::fs::read_to_string(cluster.path("rebuilt.files")).unwrap();
+    for (name, cid, content) in &removed {
+        assert!(pinned.contains(&format!("{cid} cold")), "{name} would expire: {pinned}");
+        run(&format!("undelete {name}"));
         cluster.assert_content(name, content);
     }
     run("meta allow-deletion");

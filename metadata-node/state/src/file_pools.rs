@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use wmall_kv::StoreError;
-use wmall_proto::file::{FileRecord, Pin};
+use wmall_proto::file::{FilePage, FileRecord, Pin};
 use wmall_proto::lifecycle::Destination;
 use wmall_proto::pool::Bucket;
 use wmall_proto::{ErrorCode, FileId, PoolId, RpcError, Topology};
@@ -55,8 +55,11 @@ pub(crate) fn unneeded_pools(
 }
 
 /// Returns the pool from which a bucket's clients read a file.
-pub(crate) fn pool_to_read(record: &FileRecord, of_bucket: PoolId) -> PoolId {
-    record.pools.last().copied().filter(|_| !record.pools.contains(&of_bucket)).unwrap_or(of_bucket)
+pub(crate) fn pool_to_read(txn: &Txn<'_>, file: &FilePage, bucket: &Bucket) -> Result<PoolId, StoreError> {
+    let pools = &file.record.pools;
+    let moved_to = if pools.len() > 1 { placement(txn, &file.id)?.remove(&bucket.made_at) } else { None };
+    let needed = moved_to.into_iter().chain([bucket.pool]).find(|pool| pools.contains(pool));
+    Ok(needed.or(pools.last().copied()).unwrap_or(bucket.pool))
 }
 
 /// Returns the disk space that `size` bytes take in these pools.

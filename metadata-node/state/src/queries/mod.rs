@@ -211,12 +211,13 @@ impl State {
     }
 
     fn object(&self, bucket: &BucketName, name: &ObjectName) -> Result<QueryReply, QueryError> {
-        let pool = self.bucket(bucket)?.pool;
+        let settings = self.bucket(bucket)?;
         let stored = self.store.get(&keys::object(bucket, name))?;
         let missing = || RpcError::not_found(format!("object {bucket}/{name}"));
         let record: ObjectRecord = decode(&stored.ok_or_else(missing)?)?;
         let file = self.file_page(&record.file, 0)?;
-        Ok(QueryReply::Object { record, pool: crate::file_pools::pool_to_read(&file.record, pool), file })
+        let pool = crate::file_pools::pool_to_read(&crate::txn::Txn::new(&*self.store), &file, &settings)?;
+        Ok(QueryReply::Object { record, pool, file })
     }
 
     fn bucket(&self, name: &BucketName) -> Result<Bucket, QueryError> {

@@ -235,3 +235,16 @@ fn run_history(steps: &[(i32, usize, usize, u64)]) {
     m.recount();
     m.assert_same_after_reload();
 }
+
+#[test]
+fn each_bucket_reads_shared_content_from_the_pool_that_it_chose() {
+    let mut m = Machine::with_pools();
+    ["b", "c"].into_iter().for_each(|bucket| m.put_content(bucket, "x", 1));
+    m.move_bucket("b", "x", "cold", false);
+    let pools = ["b", "c"].map(|bucket| {
+        let query = Query::Object { bucket: bucket.parse().unwrap(), name: "x".parse().unwrap() };
+        let Some(QueryReply::Object { pool, .. }) = m.ask(query) else { panic!() };
+        m.state.topology().pools[&pool].pool.name.to_string()
+    });
+    assert_eq!(pools, ["cold", "3x"]);
+}

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use clap::{Args, Subcommand};
+use clap::{ArgGroup, Args, Subcommand};
 use wmall_client::Client;
 use wmall_proto::lifecycle::{Action, Destination, LifecycleRule, MovePlan, MoveRequest, Selection};
 use wmall_proto::{BucketName, PoolName};
@@ -60,16 +60,17 @@ pub(crate) struct MoveArgs {
 #[derive(Debug, Subcommand)]
 pub(crate) enum LifecycleCommand {
     /// Add a rule, or replace the rule with the same id. It also applies to the existing objects.
+    #[command(group(ArgGroup::new("action").required(true).args(["pool", "expire"])))]
     Set {
         #[command(flatten)]
         objects: ObjectArgs,
         /// A name for the rule.
         id: String,
         /// Move the objects to this pool.
-        #[arg(long, required_unless_present = "expire")]
+        #[arg(long)]
         pool: Option<PoolName>,
         /// Remove the objects, once their retention has ended.
-        #[arg(long, conflicts_with_all = ["pool", "rate"], requires = "older_than")]
+        #[arg(long, conflicts_with = "rate", requires = "older_than")]
         expire: bool,
     },
     /// List a bucket's rules.
