@@ -13,13 +13,15 @@ use lsm_tree::config::PinningPolicy;
 use lsm_tree::{AbstractTree, AnyTree, Cache, Config, Guard, SeqNo, SequenceNumberCounter};
 use wmall_kv::{Changes, Freeze, Pair, Pairs, Store, StoreError};
 
-use super::merger::Merger;
+use super::merger::{LARGE_TREE_BYTES, Merger};
 use super::trust::{OnDisk, Trust, catching, mark_origin};
 
 /// Size of the cache for blocks, indexes and filters, in bytes.
 const CACHE_BYTES: u64 = 24 << 20;
 /// Memtable size in bytes that triggers a flush. This bounds the replay after a crash.
 const FLUSH_BYTES: u64 = wmall_kv::BULK_BYTES as u64;
+/// The same for a large tree, in which each compaction rewrites more.
+const LARGE_FLUSH_BYTES: u64 = 3 * FLUSH_BYTES;
 /// A write flushes the memtable if the last flush is this old, so that a lightly used view stays near the end
 /// of its log.
 const WRITTEN_EVERY: Duration = Duration::from_secs(60);
@@ -111,7 +113,9 @@ impl Tree {
                 None => self.tree.remove(key.as_slice(), seqno),
             };
         }
-        if unwritten >= FLUSH_BYTES || written.elapsed() >= WRITTEN_EVERY {
+        let is_full = unwritten >= LARGE_FLUSH_BYTES
+            || unwritten >= FLUSH_BYTES && self.tree.disk_space() < LARGE_TREE_BYTES;
+        if is_full || written.elapsed() >= WRITTEN_EVERY {
             self.write_out(&mut written)?;
         }
         Ok(())

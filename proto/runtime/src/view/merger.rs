@@ -1,7 +1,7 @@
 //! Compacts an LSM tree on a background thread, which the tree owns.
 //!
 //! New tables accumulate until they are about as large as the first level, which is then rewritten together
-//! with them. The size of that level therefore adapts to the size of the writes (docs/adr/0035).
+//! with them. The size of that level therefore adapts to the size of the writes and of the tree (docs/adr/0035).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -18,6 +18,8 @@ use crate::volume::free_bytes;
 const MERGES: usize = 3;
 /// Minimum size of a bulk write, in bytes.
 const BULK_BYTES: u64 = 64 << 20;
+/// A tree of this size always gets the large first level, so that a key passes through fewer levels.
+pub(super) const LARGE_TREE_BYTES: u64 = 512 << 20;
 /// Number of consecutive smaller writes after which the first level shrinks again. Shrinking compacts the
 /// whole level.
 const PATIENCE: u8 = 16;
@@ -40,8 +42,12 @@ const USUAL: FirstLevel = FirstLevel { tables: 4, table_bytes: 16 << 20 };
 const BULK: FirstLevel = FirstLevel { tables: 16, table_bytes: 64 << 20 };
 
 impl FirstLevel {
-    fn of(bulk_for: u8, free_bytes: impl FnOnce() -> u64) -> Self {
-        if bulk_for > 0 && free_bytes() >= BULK_ROOM { BULK } else { USUAL }
+    fn of(bulk_for: u8, tree_bytes: u64, free_bytes: impl FnOnce() -> u64) -> Self {
+        if (bulk_for > 0 || tree_bytes >= LARGE_TREE_BYTES) && free_bytes() >= BULK_ROOM {
+            BULK
+        } else {
+            USUAL
+        }
     }
 }
 
@@ -65,7 +71,8 @@ impl Levels {
         if self.tree.l0_run_count() < MAX_POSTPONED && free() < self.tree.disk_space().min(USUAL_ROOM) {
             return Ok(());
         }
-        let FirstLevel { tables, table_bytes } = FirstLevel::of(self.bulk_for.load(Ordering::Relaxed), free);
+        let FirstLevel { tables, table_bytes } =
+            FirstLevel::of(self.bulk_for.load(Ordering::Relaxed), self.tree.disk_space(), free);
         let strategy =
             Arc::new(Leveled::default().with_l0_threshold(tables).with_table_target_size(table_bytes));
         (0..MERGES).try_for_each(|_| self.tree.compact(strategy.clone(), self.seqno.get()))
@@ -141,9 +148,15 @@ mod tests {
     fn the_first_level_is_large_for_a_while_after_a_bulk_write_if_the_disk_has_room() {
         let after =
             |small_writes| (0..small_writes).fold(count_write(0, BULK_BYTES), |left, _| count_write(left, 9));
-        let level = |bulk_for, free| FirstLevel::of(bulk_for, || free);
+        let level = |bulk_for, free| FirstLevel::of(bulk_for, 0, || free);
         assert_eq!([0, PATIENCE - 1, PATIENCE].map(|n| level(after(n), BULK_ROOM)), [BULK, BULK, USUAL]);
         assert_eq!(level(after(0), BULK_ROOM - 1), USUAL);
         assert_eq!(level(count_write(0, BULK_BYTES - 1), BULK_ROOM), USUAL);
+    }
+
+    #[test]
+    fn the_first_level_of_a_large_tree_is_large_if_the_disk_has_room() {
+        assert_eq!(FirstLevel::of(0, LARGE_TREE_BYTES, || BULK_ROOM), BULK);
+        assert_eq!(FirstLevel::of(0, LARGE_TREE_BYTES, || BULK_ROOM - 1), USUAL);
     }
 }
