@@ -57,7 +57,7 @@ impl Fault {
             Self::AboveCap => ("above_cap", "issue less; `wmall asset show` shows the supply and the cap"),
             Self::NotPermitted => (
                 "not_permitted",
-                "ask a merchant for `wmall chain allowance grant`, or the council for a permit",
+                "ask a merchant for `wmall chain allowance grant`, or the council for a permit; the staff of a suspended member has none",
             ),
             Self::UnknownHold => ("unknown_hold", "check the hold's number"),
             Self::BadSymbol => ("bad_symbol", "choose another symbol"),

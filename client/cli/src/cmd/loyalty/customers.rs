@@ -138,6 +138,8 @@ pub(crate) enum LinkCommand {
         execute: ExecuteArgs,
     },
     /// As a customer, move points from your wallet back to your member number.
+    ///
+    /// The merchant's till can then spend them without your key, so return only what you are about to redeem.
     #[command(after_help = "wmall points link return --key alice.key TEA --points 10")]
     Return {
         /// Symbol of the merchant's points, or its address.

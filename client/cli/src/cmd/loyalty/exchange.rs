@@ -143,6 +143,14 @@ async fn quote(context: &Context, chain: &ChainClient, sides: [MerchantOf; 2], p
     let units = parse_amount(points, first.decimals)?;
     let merchant = |side: Option<Program>| side.map(|side| side.merchant);
     let quoted = chain.quote(merchant(from), merchant(to), units).await?;
+    for side in from.iter().chain(&to) {
+        let member = chain.member(&side.merchant).await.ok();
+        if let Some(member) =
+            member.filter(|member| member.status == wmall_chain_runtime::members::Status::Suspended)
+        {
+            eprintln!("warning: {} is suspended, so this trade is rejected for now", member.name);
+        }
+    }
     let (give, get) = if from.is_some() { (units, quoted) } else { (quoted, units) };
     let show =
         |side: Option<Program>, units| show_amount(units, side.map_or(POINT_DECIMALS, |side| side.decimals));

@@ -106,7 +106,8 @@ impl SecretArgs {
                          the new secret".into(),
             };
             Failure::check("wrong_secret", why).hint(
-                "the merchant saves the secret with `wmall points secret`; pass it with --member-secret",
+                "pass --member-secret with the file from the last `wmall points rotate-secret` or, if there was none, from \
+                 `wmall points secret`",
             )
         })
     }

@@ -63,13 +63,14 @@ pub(super) async fn rotate(context: &Context, chain: &ChainClient, args: RotateA
             .run(Act::Rekey { fingerprint: new.fingerprint(), moves: batch.to_vec() }.body())
             .await?;
     }
+    check_all_moved(chain, &key.account(), moves.iter().map(|(_, id)| *id)).await?;
     context.confirm(format!(
         "moved {} member numbers; pass {} as --member-secret from now on. Keep the old secret: you need it to move a number that the \
          file lacks",
         moves.len(),
         args.out.display()
     ));
-    check_all_moved(chain, &key.account(), moves.into_iter().map(|(_, id)| id)).await
+    Ok(())
 }
 
 /// Fails if the cards of `moved` have less than the merchant's member numbers have in all.
@@ -100,7 +101,7 @@ async fn check_all_moved(
             (held, program.decimals, "points"),
             (rest.pending, program.decimals, "pending points"),
             (rest.debt, program.decimals, "owed points"),
-            (rest.links, 0, "links to wallets"),
+            (rest.links, 0, "wallet link(s)"),
         ]
         .into_iter()
         .filter(|(units, ..)| *units > 0)
@@ -111,6 +112,7 @@ async fn check_all_moved(
     }
     let why = format!("{} are under member numbers that the file does not list", missing.join(" and "));
     Err(Failure::check("not_found", why).hint(
-        "keep the old secret, complete the file, and run the same command again. Sales during the command can also cause this",
+        "the new secret is in force; keep the old one, complete the file, and run the same command again. Sales \
+         during the command can also cause this",
     ))
 }

@@ -43,4 +43,7 @@ errors! {
     AlreadyPaid = 1012, "already_paid",
         "the gateway has already recorded this withdrawal as paid",
         "send the money once, if that has not happened yet";
+    AlreadySpent = 1013, "already_spent",
+        "the recipient no longer has the POINT that this correction takes back",
+        "correct to a higher amount now, and again once the recipient has more POINT";
 }

@@ -211,7 +211,9 @@ pub(super) fn correct(
     require(context, crate::account_name(&holder).is_none(), "the ledger's own accounts return nothing")?;
     if let excess @ 1.. = before.saturating_sub(units) {
         context.pot(ISSUER);
-        context.reclaim(&holder, point(context)?, excess)?;
+        let asset = point(context)?;
+        ensure(context.holding(&holder, asset).balance >= excess, Error::AlreadySpent)?;
+        context.reclaim(&holder, asset, excess)?;
         context.put(&ATTESTATIONS, &key, &(holder, units, until_ms));
         let moves = if sender == wmall_ledger::council() { MAX_MOVES } else { 0 };
         let heirs = std::iter::successors(context.get(&HEIRS, &gateway), |heir| context.get(&HEIRS, heir));

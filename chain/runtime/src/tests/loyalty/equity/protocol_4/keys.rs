@@ -168,6 +168,9 @@ fn an_attestation_is_corrected_and_a_revoked_gateways_money_moves() {
     chain.fails(GATEWAY, correct(0), "cannot_correct");
     chain.ok(COUNCIL, correct(800));
     assert_eq!(chain.has(CAROL, POINT), 800);
+    chain.ok(CAROL, give(account(BOB), POINT, 1));
+    chain.fails(COUNCIL, correct(0), "already_spent");
+    chain.ok(BOB, give(account(CAROL), POINT, 1));
     let moved = Reserve::Move { from: account(GATEWAY), to: account(DAVE), units: 5000 }.body();
     chain.ok(COUNCIL, admit(DAVE, Role::Gateway));
     chain.fails(COUNCIL, moved.clone(), "out_of_bounds");
