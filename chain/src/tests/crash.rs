@@ -121,8 +121,6 @@ async fn a_validator_comes_back_whenever_its_disk_fails() {
 /// correctly. The power fails at a later operation in each round, until the validator votes again.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_recovery_goes_on_wherever_the_power_failed() {
-    // Several checkpoints apart, so that a busy machine does not overshoot to the next snapshot. The validator
-    // would then need no blocks.
     const SNAPSHOT: u64 = 50;
     let rule = ArchiveRuleEntry { snapshot_blocks: SNAPSHOT, ..ArchiveRuleEntry::default() };
     let mut chain = Chain::with(4, |file| file.archive = ArchiveEntry::Store(rule));
@@ -134,7 +132,6 @@ async fn a_recovery_goes_on_wherever_the_power_failed() {
         chain.put(0, nonce..nonce + 3).await;
         nonce += 3;
     }
-    // A snapshot is of the newest checkpoint, so only blocks that follow it are certain to be fetched.
     for i in 0..3 {
         let is_index = |file: std::fs::DirEntry| file.path().extension().is_some_and(|name| name == "index");
         let files = || std::fs::read_dir(chain.data(i).join("snapshots")).unwrap().flatten();
@@ -171,8 +168,25 @@ async fn a_recovery_goes_on_wherever_the_power_failed() {
     chain.wait(3, "it has all blocks", |s| s.final_height >= height).await;
     let parts = std::fs::read_dir(chain.data(3).join("snapshots")).unwrap().count();
     assert!(parts > 0, "it did not begin with a snapshot");
-    let lies: BTreeSet<&str> = (0..3).flat_map(|i| lying::end(&chain.data(i))).collect();
-    assert_eq!(lies, ["blocks", "checkpoint", "file", "snapshot"].into());
+    let end_lying = |chain: &Chain| BTreeSet::from_iter((0..3).flat_map(|i| lying::end(&chain.data(i))));
+    let lies = end_lying(&chain);
+    assert!(lies.is_superset(&["file", "snapshot"].into()), "{lies:?}");
+    // No blocks are fetched if the newest checkpoint has a snapshot. That cannot happen after each short absence.
+    for absence in 0.. {
+        assert!(absence < 5, "the validator never fetched blocks");
+        chain.stop(3).await;
+        for _ in 0..2 {
+            chain.put(0, nonce..nonce + 1).await;
+            nonce += 1;
+        }
+        let height = chain.wait(0, "some blocks", |_| true).await.final_height;
+        (0..3).for_each(|i| lying::begin_lying(&chain.data(i)));
+        chain.start(3);
+        chain.wait(3, "it has caught up", |s| s.state == "active" && s.final_height >= height).await;
+        if end_lying(&chain).is_superset(&["blocks", "checkpoint"].into()) {
+            break;
+        }
+    }
     chain.put(3, nonce..nonce + 2).await;
     for i in 0..4 {
         chain.stop(i).await;
