@@ -44,7 +44,9 @@ const DENIED_RETRY: Duration = Duration::from_secs(5);
 /// stale copy is good enough.
 const SAVE_MAP_INTERVAL: Duration = Duration::from_secs(3);
 /// Maximum number of pieces per `CheckCommitted` request.
-const CHECK_PAGE: usize = 4096;
+const CHECK_PAGE: usize = 1024;
+/// The pause after a page of a reconciliation scan, as a multiple of the time that the page took.
+const REST_FACTOR: u32 = 4;
 /// Interval between reconciliation scans of staged pieces. These also find pieces that reappeared after a
 /// restart.
 const SWEEP_EVERY: Duration = Duration::from_secs(3600);
@@ -166,19 +168,20 @@ impl HeartbeatLoop {
         let (begun, mut started) = (Instant::now(), false);
         while !shutdown.is_requested() {
             supervisor::alive();
-            let step =
-                if registered { self.heartbeat().await } else { self.register().await.map(|()| false) };
+            let step = if registered {
+                self.heartbeat().await
+            } else {
+                self.register().await.map(|()| Duration::ZERO)
+            };
             self.ready.store(step.is_ok(), Ordering::Release);
             if !started && (step.is_ok() || begun.elapsed() >= supervisor::STARTS_WITHIN) {
                 started = true;
                 supervisor::ready();
             }
             let wait = match step {
-                Ok(true) => Duration::ZERO,
-                Ok(false) if registered => self.pause(),
-                Ok(false) => {
+                Ok(wait) => {
                     registered = true;
-                    Duration::ZERO
+                    wait
                 }
                 Err(error) => {
                     if error.code == ErrorCode::NotFound {
@@ -254,9 +257,9 @@ impl HeartbeatLoop {
         }
     }
 
-    /// Sends one heartbeat and applies the response. Returns true if the next one should follow immediately,
-    /// because more feed items or scan pages remain.
-    async fn heartbeat(&mut self) -> Result<bool, RpcError> {
+    /// Sends one heartbeat and applies the response. Returns the delay until the next one, which is shorter
+    /// while more feed items or scan pages remain.
+    async fn heartbeat(&mut self) -> Result<Duration, RpcError> {
         let usages: Vec<Usage> = self.disks.iter().map(|d| d.usage()).collect();
         let capacities = self.capacities(&usages).await;
         let disk = |((d, usage), capacity_bytes): ((&Arc<DiskStore>, &Usage), u64)| {
@@ -340,10 +343,15 @@ impl HeartbeatLoop {
                 false
             }
         };
+        let started = Instant::now();
         let walking = self.reconcile_next_page().await?;
         // Notify backfill last, so that it fetches no piece that a pending feed item would delete.
         self.work.send_replace(work);
-        Ok(more || walking)
+        Ok(match (more, walking) {
+            (true, _) => Duration::ZERO,
+            (false, true) => self.pause().min(started.elapsed() * REST_FACTOR),
+            (false, false) => self.pause(),
+        })
     }
 
     /// Returns each disk's capacity in bytes, based on the latest measurement of its file system.
@@ -411,26 +419,26 @@ impl HeartbeatLoop {
             }
             return Ok(false);
         };
-        let after = walk.after.as_ref();
-        let page = if walk.all { disk.pieces(after, CHECK_PAGE) } else { disk.staged(after, CHECK_PAGE) };
+        let Walk { all, after, .. } = *walk;
+        let store = disk.clone();
+        let scanning = tokio::task::spawn_blocking(move || match all {
+            true => store.pieces(after.as_ref(), CHECK_PAGE).map(|page| (page.clone(), page.last().copied())),
+            false => store.staged(after, CHECK_PAGE),
+        });
         // An index read error has already marked the disk as failed. Continue with the next disk.
-        let page = page.unwrap_or_default();
-        let Some(&last) = page.last() else {
-            (walk.disk, walk.after) = (walk.disk + 1, None);
-            return Ok(true);
-        };
-        let Some(id) = disk.id() else { return Ok(false) };
-        let ask = MetadataRequest::CheckCommitted { disk: id, chunks: page.clone() };
-        match self.metadata.call(&ask.into()).await? {
-            Response::PiecesKnown(mut known) => {
-                known.fenced_before_ms =
-                    bounded_fence(known.fenced_before_ms, self.upload_grace_ms, now_ms());
-                disk.reconcile(page, known);
-            }
-            _ => return Err(RpcError::internal("unexpected response to a commit status request")),
+        let (page, next) = scanning.await.map_err(RpcError::internal)?.unwrap_or_default();
+        if !page.is_empty() {
+            let Some(id) = disk.id() else { return Ok(false) };
+            let ask = MetadataRequest::CheckCommitted { disk: id, chunks: page.clone() };
+            let Response::PiecesKnown(mut known) = self.metadata.call(&ask.into()).await? else {
+                return Err(RpcError::internal("unexpected response to a commit status request"));
+            };
+            known.fenced_before_ms = bounded_fence(known.fenced_before_ms, self.upload_grace_ms, now_ms());
+            disk.reconcile(page, known);
         }
         // Advance only now, so that a page whose request failed is retried.
-        walk.after = Some(last);
+        walk.after = next;
+        walk.disk += usize::from(next.is_none());
         Ok(true)
     }
 

@@ -32,13 +32,26 @@ impl IndexReader {
         Ok(pairs.iter().filter_map(|(key, _)| parse_key(key)).collect())
     }
 
-    /// Returns up to `limit` keys of staged pieces that sort after `after`.
+    /// Returns up to `limit` keys of staged pieces that sort after `after`, and where to continue.
+    ///
+    /// Every committed piece leaves a deleted key here, which a scan has to step over. One call therefore covers only the chunk
+    /// ids that share their first `depth` bytes, and may return no key.
     pub(crate) fn staged(
         &self,
         after: Option<&PoolChunk>,
         limit: usize,
-    ) -> Result<Vec<PoolChunk>, StoreError> {
-        self.keys(STAGED, after, limit)
+        depth: usize,
+    ) -> Result<(Vec<PoolChunk>, Option<PoolChunk>), StoreError> {
+        let Some(mut end) = self.pieces(after, 1)?.pop() else { return Ok((Vec::new(), None)) };
+        end.chunk.0[depth..].fill(0xff);
+        let mut prefix = kind_key(STAGED, &end);
+        prefix.truncate(prefix.len() - size_of::<ChunkId>() + depth);
+        let after = after.map(|after| kind_key(STAGED, after)).filter(|after| after.starts_with(&prefix));
+        let keys = Vec::from_iter(
+            self.0.scan(&prefix, after.as_deref(), limit)?.iter().filter_map(|(key, _)| parse_key(key)),
+        );
+        let next = keys.get(limit - 1).copied().unwrap_or(end);
+        Ok((keys, Some(next)))
     }
 
     /// Returns up to `limit` keys of pieces, in any state, that sort after `after`.

@@ -47,7 +47,7 @@ fn pieces_are_counted_once_and_keep_what_holds_them() {
     insert(&mut index, 3, 6, at(1, 128));
     assert_eq!(index.counts, Counts { pieces: 1, bytes: 10 });
     assert_eq!(index.live_bytes[&1], Journal::record_bytes(header_length(None), 10));
-    assert_eq!(index.reader().staged(None, 10).unwrap(), [key(3)]);
+    assert_eq!(index.reader().staged(None, 10, 0).unwrap().0, [key(3)]);
     change(&mut index, |i, b| {
         assert!(i.mark_committed(b, &key(3)).unwrap());
         i.set_feed(b, 77, 3);
@@ -60,7 +60,7 @@ fn pieces_are_counted_once_and_keep_what_holds_them() {
         (index.live_bytes[&1], index.live_bytes[&2]),
         (0, Journal::record_bytes(header_length(None), 10))
     );
-    assert!(index.reader().staged(None, 10).unwrap().is_empty());
+    assert!(index.reader().staged(None, 10, 0).unwrap().0.is_empty());
     index.reader().flush();
     drop(index);
     let (index, from) = Index::open(&folder.path().join("index")).unwrap();
@@ -191,4 +191,20 @@ fn late_write_with_old_row_version_does_not_replace_a_shard() {
     assert!(enter(put(1, 2), 24), "its own slot");
     assert!(enter(put(0, 4), 32), "another slot, by a newer row");
     assert_eq!(index.reader().get(&key(1)).unwrap().unwrap().position, at(1, 32));
+}
+
+#[test]
+fn a_scan_of_staged_pieces_stops_at_the_end_of_each_range() {
+    let (_directory, mut index) = open();
+    (1..=4).for_each(|n| insert(&mut index, n, 5, at(1, 64 * u64::from(n))));
+    change(&mut index, |i, b| i.mark_committed(b, &key(2)).unwrap());
+    let pages = |limit, depth| {
+        let page = |after: Option<PoolChunk>| index.reader().staged(after.as_ref(), limit, depth).unwrap();
+        Vec::from_iter(
+            std::iter::successors(Some(page(None)), |(_, next)| next.map(|next| page(Some(next))))
+                .map(|(keys, _)| keys),
+        )
+    };
+    assert_eq!(pages(10, 1), [vec![key(1)], vec![], vec![key(3)], vec![key(4)], vec![]]);
+    assert_eq!(pages(2, 0).concat(), [key(1), key(3), key(4)]);
 }

@@ -68,13 +68,27 @@ impl DiskStore {
         }
     }
 
-    /// Returns a page of the pieces that are not known to be committed.
+    /// Returns a page of the pieces that are not known to be committed, and where to continue. Its time is bounded, so a page
+    /// may be empty before the end.
     pub(crate) fn staged(
         &self,
-        after: Option<&PoolChunk>,
+        mut after: Option<PoolChunk>,
         limit: usize,
-    ) -> Result<Vec<PoolChunk>, StoreError> {
-        self.indexed(self.reader.staged(after, limit))
+    ) -> Result<(Vec<PoolChunk>, Option<PoolChunk>), StoreError> {
+        const MAX_TIME: std::time::Duration = std::time::Duration::from_millis(50);
+        const PIECES_PER_SCAN: u64 = 1 << 17;
+        let depth =
+            (self.usage().pieces / PIECES_PER_SCAN).checked_ilog(256).map_or(0, |bytes| bytes as usize + 1);
+        let started = std::time::Instant::now();
+        let mut page = Vec::new();
+        loop {
+            let (keys, next) = self.indexed(self.reader.staged(after.as_ref(), limit - page.len(), depth))?;
+            page.extend(keys);
+            if next.is_none() || page.len() == limit || started.elapsed() >= MAX_TIME {
+                return Ok((page, next));
+            }
+            after = next;
+        }
     }
 
     /// Returns a page of all pieces, in any state.
