@@ -21,6 +21,7 @@ KUBE    := 1.34
 WEED    := 4.18
 GARAGE  := 2.2.0
 MINIO   := 2025.01.20
+S3_CLIENTS := awscli=2.36 s3cmd=2.4 nginx=1.31
 PEERS   := $(if $(filter peers batches gateway wan,$(BENCH)),peers)
 # Prebuilt tools, for this checkout only.
 TOOLS   := $(CURDIR)/target/tools
@@ -160,8 +161,8 @@ bench-chain: ## Run all ledger and archive benchmarks at all sizes (about 40 min
 	WMALL_SECONDS=300 $(MAKE) bench BENCH=archive
 
 peers: # Install the stores that the benchmarks compare with. One that fails to install is reported as missing.
-	-test -x $(TOOLS)/peers/bin/weed \
-	  || micromamba create -y -q -p $(TOOLS)/peers -c conda-forge seaweedfs=$(WEED) garage=$(GARAGE)
+	-test -x $(TOOLS)/peers/bin/minio \
+	  || micromamba create -y -q -p $(TOOLS)/peers -c conda-forge seaweedfs=$(WEED) garage=$(GARAGE) minio-server=$(MINIO)
 
 vectors: ## Check the test vectors of docs/formats.md with an independent implementation
 	@test -d $(TOOLS)/vectors || python3 -m pip install -q --only-binary :all: --target $(TOOLS)/vectors -r tests/vectors/requirements.txt
@@ -231,6 +232,7 @@ test-tools: tools sdk-tools ## Install the additional tools for `test-all` and `
 	  && $(TOOLS)/s3/bin/pip install -q -r tests/s3/requirements.txt && cp tests/s3/requirements.txt $(TOOLS)/s3/; }
 	-@command -v minio >/dev/null || test -x $(TOOLS)/minio/bin/minio \
 	  || micromamba create -y -q -p $(TOOLS)/minio -c conda-forge minio-server=$(MINIO)
+	@test -x $(TOOLS)/s3-clients/bin/aws || micromamba create -y -q -p $(TOOLS)/s3-clients -c conda-forge $(S3_CLIENTS)
 	@mkdir -p $(TOOLS)/browser && cd $(TOOLS)/browser \
 	  && { cmp -s $(CURDIR)/tests/browser/package-lock.json package-lock.json && test -d node_modules \
 	  || { cp $(CURDIR)/tests/browser/package*.json . && npm ci --silent --no-audit --no-fund; }; }

@@ -72,6 +72,10 @@ impl StatusSource {
             .statuses(self.state.gateways()?, self.liveness.led_for(Instant::now()).unwrap_or_default()))
     }
 
+    pub(crate) fn traffic(&self) -> Result<Vec<wmall_proto::health::GatewayTraffic>, StoreError> {
+        Ok(self.gateways()?.into_iter().map(|gateway| self.gateways.traffic(gateway)).collect())
+    }
+
     fn silent(&self, now: Instant) -> UnavailableDisks {
         self.liveness.silent(&self.state.topology(), now)
     }

@@ -90,17 +90,9 @@ impl Role {
         let call = governing(call);
         match self {
             Self::Metadata => {
-                matches!(
-                    call,
-                    C::Raft
-                        | C::Status
-                        | C::Member
-                        | C::Renew
-                        | C::Issuer
-                        | C::Challenge
-                        | C::Snapshot | C::GetTopology)
-// The leader moves objects between pools.
-|| matches!(call, C::Read | C::Commit | C::WriteBatch | C::Resolve | C::Put | C::PutBatch | C::ReadPiece | C::ReadBatch)
+                moves_objects(call)
+                    || matches!(call, C::Raft | C::Status | C::Member | C::Renew | C::Issuer)
+                    || matches!(call, C::Challenge | C::Snapshot | C::GetTopology)
             }
             Self::Data => matches!(
                 call,
@@ -189,12 +181,22 @@ impl Role {
     }
 }
 
+/// Returns whether the leader needs a call to move objects between pools.
+fn moves_objects(call: CallKind) -> bool {
+    use CallKind as C;
+    matches!(
+        call,
+        C::Read | C::Commit | C::WriteBatch | C::Resolve | C::Put | C::PutBatch | C::ReadPiece | C::ReadBatch
+    )
+}
+
 /// Returns the call that `call` extends, and whose permission it shares.
 fn governing(call: CallKind) -> CallKind {
     match call {
         CallKind::Gateways | CallKind::Network => CallKind::Status,
         CallKind::Probe => CallKind::Challenge,
-        CallKind::Store => CallKind::Commit,
+        CallKind::Store | CallKind::StoreVersion => CallKind::Commit,
+        CallKind::ReportTraffic => CallKind::GatewayBeat,
         call => call,
     }
 }
@@ -217,7 +219,7 @@ mod tests {
     use super::*;
 
     /// The roles that may make each call, by initial letter (`w` for viewer). Every call needs an entry.
-    const TABLE: [(CallKind, &str); 44] = [
+    const TABLE: [(CallKind, &str); 46] = [
         (CallKind::Raft, "m"),
         (CallKind::GetTopology, "mdvcawg"),
         (CallKind::Read, "mvcaw"),
@@ -262,6 +264,8 @@ mod tests {
         (CallKind::GrantKey, "d"),
         (CallKind::Network, "mvcawg"),
         (CallKind::Probe, "m"),
+        (CallKind::StoreVersion, "mvca"),
+        (CallKind::ReportTraffic, "g"),
     ];
 
     #[test]

@@ -17,7 +17,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub use bounds::*;
-pub use gateways::{GATEWAY_CHECKS, GatewayCheck, GatewayReport, GatewayStatus, Validity, gateway_health};
+pub use gateways::{
+    GATEWAY_CHECKS, GatewayCheck, GatewayReport, GatewayStatus, GatewayTraffic, Traffic, Validity,
+    gateway_health,
+};
 pub use processes::heard;
 pub use spans::span;
 pub use table::TABLE;

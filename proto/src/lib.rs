@@ -42,13 +42,16 @@ pub mod pool;
 pub mod range;
 pub mod receipt;
 pub mod release;
+mod resolved;
 pub mod rpc;
 mod schema;
 pub mod scheme;
 pub mod share;
+pub mod sharing;
 pub mod status;
 pub mod text;
 pub mod topology;
+pub mod versions;
 pub mod volume;
 
 pub use access::Role;

@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use crate::job::{Job, JobState, JobView};
 use crate::pool::BucketRules;
+use crate::versions::{Expiry, Tags};
 use crate::{BucketName, ErrorCode, PoolName, RpcError};
 
 /// Maximum number of lifecycle rules per bucket.
@@ -102,18 +103,94 @@ pub enum Action {
     Move(Destination),
     /// Removes objects once their retention has ended. They can be restored during the undelete period.
     Expire,
+    /// Removes a delete marker that is the only version of its name.
+    PruneMarkers,
+    /// Aborts multipart uploads.
+    AbortUploads,
+}
+
+/// The versions that a rule applies to.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum RuleVersions {
+    /// All versions move, and current ones expire.
+    #[default]
+    All,
+    /// Current versions.
+    Current,
+    /// Noncurrent versions, whose age counts from their replacement.
+    Noncurrent {
+        /// Number of the newest noncurrent versions of a name that are exempt.
+        keep: u32,
+    },
+}
+
+/// Conditions of a rule besides the prefix and the age.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
+pub struct RuleFilter {
+    /// Whether the rule does nothing.
+    pub is_disabled: bool,
+    /// The versions that it applies to.
+    pub versions: RuleVersions,
+    /// Tags that an object must have.
+    pub tags: Tags,
+    /// An object must have more stored bytes than this.
+    pub larger_than: Option<u64>,
+    /// An object must have fewer stored bytes than this.
+    pub smaller_than: Option<u64>,
+    /// The rule does nothing before this time, in milliseconds since the Unix epoch.
+    pub from_ms: Option<u64>,
+    /// Whether the S3 client sent the prefix outside a `Filter`. It expects to read the same form back.
+    #[serde(skip)]
+    pub has_bare_prefix: bool,
+}
+
+/// What a [`Candidate`] is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Standing {
+    /// A current object.
+    Current,
+    /// A noncurrent version or delete marker.
+    Noncurrent {
+        /// When it was replaced, in milliseconds since the Unix epoch.
+        since_ms: u64,
+        /// Number of newer noncurrent versions.
+        newer: u32,
+    },
+    /// A version in its undelete period.
+    Removed,
+    /// A delete marker that is the only version of its name.
+    LoneMarker,
+    /// An unfinished multipart upload.
+    Upload,
+}
+
+/// Something that a rule may move or expire.
+pub struct Candidate<'a> {
+    /// Its name.
+    pub name: &'a str,
+    /// Its size, if it has content.
+    pub size: Option<u64>,
+    /// When it was written, in milliseconds since the Unix epoch.
+    pub written_ms: u64,
+    /// Its tags.
+    pub tags: Tags,
+    /// What it is.
+    pub standing: Standing,
 }
 
 /// A lifecycle rule of a bucket.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
 pub struct LifecycleRule {
-    /// Name of the rule, unique in its bucket.
+    /// Name of the rule. The actions of one S3 rule share it.
     pub id: String,
     /// The objects that it applies to.
     #[serde(flatten)]
     pub objects: Selection,
     /// What it does to them.
     pub action: Action,
+    /// Further conditions, which S3 clients can set.
+    pub filter: RuleFilter,
 }
 
 impl Selection {
@@ -142,19 +219,54 @@ impl LifecycleRule {
     pub fn age_ms(&self, bucket: &BucketRules) -> u64 {
         self.objects.older_than_ms.max(if self.action == Action::Expire { bucket.retention_ms } else { 0 })
     }
+
+    /// Returns when the rule acts on a candidate, if it applies.
+    pub fn due_ms(&self, bucket: &BucketRules, candidate: &Candidate<'_>) -> Option<u64> {
+        use {RuleVersions as Versions, Standing as Is};
+        let filter = &self.filter;
+        let since_ms = match (&self.action, filter.versions, candidate.standing) {
+            (
+                Action::Move(_) | Action::Expire,
+                Versions::Noncurrent { keep },
+                Is::Noncurrent { since_ms, newer },
+            ) if newer >= keep => since_ms,
+            (Action::Move(_), Versions::All, Is::Current | Is::Noncurrent { .. } | Is::Removed)
+            | (Action::Move(_), Versions::Current, Is::Current)
+            | (Action::Expire, Versions::All | Versions::Current, Is::Current | Is::LoneMarker)
+            | (Action::PruneMarkers, _, Is::LoneMarker)
+            | (Action::AbortUploads, _, Is::Upload) => candidate.written_ms,
+            _ => return None,
+        };
+        let applies = !filter.is_disabled
+            && candidate.name.starts_with(&self.objects.prefix)
+            && filter.tags.iter().all(|(key, value)| candidate.tags.get(key) == Some(value))
+            && filter.larger_than.is_none_or(|least| candidate.size.is_some_and(|size| size > least))
+            && filter.smaller_than.is_none_or(|most| candidate.size.is_some_and(|size| size < most));
+        let by_age_ms = since_ms
+            .saturating_add(self.objects.older_than_ms)
+            .max(candidate.written_ms.saturating_add(self.age_ms(bucket)));
+        applies.then(|| by_age_ms.max(filter.from_ms.unwrap_or(0)))
+    }
 }
 
-/// Returns the rule that decides on an object: an expiry, or else the move with the greatest age, and then the longest
-/// prefix.
+/// Returns the rule that decides on a candidate at `now_ms`: an expiry, or else the move that became due last, and then the one
+/// with the longest prefix.
 pub fn deciding_rule<'a>(
     rules: &'a [LifecycleRule],
     bucket: &BucketRules,
-    name: &str,
-    age_ms: u64,
+    candidate: &Candidate<'_>,
+    now_ms: u64,
 ) -> Option<&'a LifecycleRule> {
-    let due =
-        rules.iter().filter(|rule| name.starts_with(&rule.objects.prefix) && rule.age_ms(bucket) <= age_ms);
-    due.max_by_key(|rule| {
-        (rule.action == Action::Expire, rule.objects.older_than_ms, rule.objects.prefix.len())
-    })
+    let due = rules
+        .iter()
+        .filter_map(|rule| Some((rule, rule.due_ms(bucket, candidate).filter(|at| *at <= now_ms)?)));
+    due.max_by_key(|(rule, at_ms)| (rule.destination().is_none(), *at_ms, rule.objects.prefix.len()))
+        .map(|(rule, _)| rule)
+}
+
+/// Returns the first expiry of a candidate.
+pub fn expiry(rules: &[LifecycleRule], bucket: &BucketRules, candidate: &Candidate<'_>) -> Option<Expiry> {
+    let expiring = rules.iter().filter(|rule| rule.destination().is_none());
+    let (at_ms, id) = expiring.filter_map(|rule| Some((rule.due_ms(bucket, candidate)?, &rule.id))).min()?;
+    (at_ms < crate::versions::KEPT_MS).then(|| Expiry { at_ms, rule: id.clone() })
 }

@@ -59,6 +59,8 @@ pub const GUARDED_RESTORES: u32 = 7;
 pub const WIDE_AREA: u32 = 7;
 /// The first level with moves between pools, lifecycle rules, reports of mirrors and imported access keys.
 pub const LIFECYCLE: u32 = 7;
+/// The first level with versioning, locks, tags, CORS and rights by prefix.
+pub const VERSIONS: u32 = 7;
 /// Oldest feature level that this release supports.
 const OLDEST: u32 = 1;
 const NEWEST: u32 = LEVELS[LEVELS.len() - 1].0;

@@ -5,10 +5,9 @@ import urllib.request
 from pathlib import Path
 
 import boto3
-from botocore.config import Config
 
 source, target = map(Path, sys.argv[1:])
-s3 = boto3.client("s3", config=Config(signature_version="s3v4"))
+s3 = boto3.client("s3")
 s3.create_bucket(Bucket="boto")
 for path in filter(Path.is_file, source.rglob("*")):
     extra = {"ChecksumAlgorithm": "SHA256", "Metadata": {"size": str(path.stat().st_size)}}

@@ -3,6 +3,8 @@
 # upload the directory and restore it. HTTP clients download its file `large` from the public bucket `blocks`.
 set -euxo pipefail
 source=$2 url=$AWS_ENDPOINT_URL/blocks/large
+here=$(dirname "$0")
+tools=$here/../../target/tools/s3-clients
 case $1 in
   aws)
     aws s3 mb s3://aws
@@ -11,8 +13,40 @@ case $1 in
     aws s3 sync --no-progress s3://aws/moved out
     aws s3 rb --force s3://aws
     ;;
-  boto3) python3 "$(dirname "$0")/boto3_client.py" "$source" out ;;
-  every-operation) exec python3 "$(dirname "$0")/every_operation.py" ;;
+  aws2) PATH=$tools/bin:$PATH exec "$0" aws "$source" ;;
+  s3cmd)
+    printf '[default]\nhost_base = %s\nhost_bucket = %s\nuse_https = False\n' "${AWS_ENDPOINT_URL#*//}"{,} >.s3cfg
+    export PATH=$tools/bin:$PATH LANG=C.UTF-8
+    s3cmd ls | grep s3://blocks
+    s3cmd mb s3://s3cmd
+    s3cmd sync "$source/" s3://s3cmd/in/
+    s3cmd info s3://s3cmd/in/large
+    s3cmd mv --recursive s3://s3cmd/in/ s3://s3cmd/moved/
+    s3cmd sync s3://s3cmd/moved/ out/
+    s3cmd rb --recursive --force s3://s3cmd
+    ;;
+  nginx)
+    # The guide's settings, on a free port and without TLS.
+    port=$(python3 -c 'import socket; print(socket.create_server(("127.0.0.1", 0)).getsockname()[1])')
+    {
+      echo 'daemon off; master_process off; pid nginx.pid; events {} http { access_log off;'
+      printf '%s_temp_path tmp;\n' client_body proxy fastcgi uwsgi scgi
+      sed -n '/^server {/,/^}/p' "$here/../../docs/guides/gateway.md" |
+        sed "/ssl_certificate/d; s,listen .*;,listen 127.0.0.1:$port;,; s,http://127.0.0.1:9000,$AWS_ENDPOINT_URL,"
+      echo '}'
+    } >nginx.conf
+    "$tools/sbin/nginx" -p "$PWD" -c nginx.conf -e stderr &
+    trap 'kill $!' EXIT
+    export AWS_ENDPOINT_URL=http://127.0.0.1:$port
+    curl -sS --retry 20 --retry-delay 1 --retry-connrefused -o /dev/null "$AWS_ENDPOINT_URL"
+    aws s3 sync --no-progress --metadata block_height=7,chain.id=1 "$source" s3://blocks/proxied//in
+    aws s3api head-object --bucket blocks --key proxied//in/large | grep block_height
+    aws s3 sync --no-progress s3://blocks/proxied//in out
+    ;;
+  presigned) exec python3 "$here/presigned.py" ;;
+  javascript) exec node "$here/../browser/s3.mjs" ;;
+  boto3) python3 "$here/boto3_client.py" "$source" out ;;
+  every-operation) exec python3 "$here/every_operation.py" ;;
   rclone)
     export RCLONE_CONFIG_W_TYPE=s3 RCLONE_CONFIG_W_PROVIDER=Other RCLONE_CONFIG_W_ENDPOINT=$AWS_ENDPOINT_URL
     export RCLONE_CONFIG_W_ACCESS_KEY_ID=$AWS_ACCESS_KEY_ID RCLONE_CONFIG_W_SECRET_ACCESS_KEY=$AWS_SECRET_ACCESS_KEY

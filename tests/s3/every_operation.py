@@ -13,7 +13,10 @@ config = Config(retries={"total_max_attempts": 1}, inject_host_prefix=False, par
 s3 = boto3.client("s3", config=config)
 model = s3.meta.service_model
 manual = (Path(__file__).parents[2] / "docs/s3.md").read_text()
-supported = set(re.findall(r"`([A-Z]\w+)`", manual.split("| Subject |")[1].split("\n\n")[0]))
+rows = manual.split("| Subject |")[1].split("\n\n")[0]
+supported = set(re.findall(r"`([A-Z]\w+)`", rows))
+# The sample request for a setting may be incomplete, or find nothing.
+settings = set(re.findall(r"`([A-Z]\w+)`", rows.split("| Tags |")[1]))
 assert {"RenameObject", "PutObjectAnnotation", "DeleteObjectAnnotation"} <= set(model.operation_names)
 
 
@@ -57,8 +60,9 @@ for name in model.operation_names:
     try:
         getattr(s3, xform_name(name))(**sample(shape, known), **extra.get(name, {}))
     except ClientError as error:
-        assert name not in supported, error
-        assert error.response["ResponseMetadata"]["HTTPStatusCode"] in (400, 501), error
+        status = error.response["ResponseMetadata"]["HTTPStatusCode"]
+        assert name not in supported - settings, error
+        assert status in ((400, 404) if name in settings else (400, 501)), error
         assert state() == before, f"{name} was rejected, but changed something"
     else:
         assert name in supported, f"{name} reported success"

@@ -103,6 +103,13 @@ pub fn one_of_each(now_ms: u64) -> Vec<Request> {
         MetadataRequest::Resolve(vec![("none".parse().unwrap(), "n".parse().unwrap())]),
         MetadataRequest::ActFor { key: None, request: vec![] },
         MetadataRequest::LookUpKey(KeyId([1; 9])),
+        MetadataRequest::StoreVersion {
+            request,
+            commit: commit.clone(),
+            annotation: (Purpose::Object, Attributes::default()),
+            properties: Box::default(),
+        },
+        MetadataRequest::ReportTraffic(Default::default()),
         MetadataRequest::Store { request, commit, annotation: (Purpose::Object, Attributes::default()) },
         MetadataRequest::GatewayBeat(None),
         MetadataRequest::Gateways,

@@ -4,6 +4,8 @@ mod clients;
 mod incidents;
 mod limits;
 mod sealed;
+mod sharing;
+mod versions;
 
 use std::process::Command;
 use std::time::Duration;
@@ -93,9 +95,9 @@ fn objects_keep_their_bytes_headers_and_cid() {
     assert_eq!(s3.call("GET /blocks?encoding-type=url&prefix=a").all("Key"), ["a%20b"]);
     s3.call("DELETE /blocks").fails(409, "BucketNotEmpty");
     for (request, header) in [
-        ("PUT /blocks?versioning", ("a", "")),
-        ("PUT /blocks/n?x-amz-copy-source=blocks%2Fs3", ("a", "")),
-        ("PUT /blocks/n", ("x-amz-tagging", "a=b")),
+        ("PUT /blocks?website", ("a", "")),
+        ("PUT /blocks/n?x-amz-server-side-encryption=AES256", ("a", "")),
+        ("PUT /blocks/n", ("x-amz-storage-class", "GLACIER")),
         ("PUT /blocks/n", ("x-amz-server-side-encryption", "AES256")),
     ] {
         s3.send(request, &[header], b"x").fails(501, "NotImplemented");

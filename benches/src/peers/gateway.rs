@@ -1,6 +1,8 @@
 //! `BENCH=gateway` compares the gateway with the S3 APIs of SeaweedFS and Garage: the same client, three copies and
-//! fsync. `BENCH=ranges` measures short ranges and listings through the gateway.
+//! fsync. It compares `rs:4+2` with MinIO. `BENCH=ranges` measures short ranges and listings through the gateway, and small
+//! requests beside slow transfers.
 
+use std::io::Write;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -11,11 +13,12 @@ use object_store::aws::AmazonS3;
 use object_store::{ObjectStore, ObjectStoreExt};
 use wmall_client::{Client, PutOptions};
 use wmall_devnet::{Devnet, NodeKind, UpOptions};
+use wmall_proto::Scheme;
 use wmall_proto::chunk::DEFAULT_CHUNK_SIZE;
 use wmall_proto::pool::BucketRules;
 use wmall_proto::rpc::Reference;
 
-use super::{garage, program, s3, seaweed, until};
+use super::{garage, minio, program, s3, seaweed, until};
 use crate::report::Report;
 use crate::small::{self, CLIENTS};
 use crate::{RUNS, env_or, median};
@@ -32,8 +35,14 @@ const FIGURES: [&str; 6] = [
 ];
 
 /// Starts a cluster with a bucket and two gateways. The second has a cache that holds the large object.
-async fn up(directory: &Path, binary: &Path) -> Result<(Devnet, s3::Clients, Arc<AmazonS3>)> {
-    let options = UpOptions { data: 3, gateways: 2, detach: false, ..UpOptions::default() };
+async fn up(directory: &Path, binary: &Path, scheme: Scheme) -> Result<(Devnet, s3::Clients, Arc<AmazonS3>)> {
+    let options = UpOptions {
+        data: scheme.width() as u32,
+        schemes: vec![scheme],
+        gateways: 2,
+        detach: false,
+        ..UpOptions::default()
+    };
     let mut devnet = Devnet::up(directory, binary, &options).await?;
     let config = devnet.layout().config(&"gateway-2".parse()?, &NodeKind::Gateway);
     std::fs::write(&config, format!("cache = \"2GiB\"\n{}", std::fs::read_to_string(&config)?))?;
@@ -73,9 +82,9 @@ pub(crate) async fn compare(directory: &Path, binary: &Path, report: &mut Report
     let find = |name| program(name).with_context(|| format!("{name} is not installed; run `make peers`"));
     let (weed, garage, home) = (find("weed")?, find("garage")?, directory.join("system"));
     // The systems take turns, so that a change in the machine's speed affects all of them.
-    let mut rates: [Vec<[f64; 6]>; 3] = Default::default();
+    let mut rates: [Vec<[f64; 6]>; 5] = Default::default();
     for _ in 0..env_or("WMALL_RUNS", RUNS as u64) {
-        let (devnet, clients, large) = up(&home, binary).await?;
+        let (devnet, clients, large) = up(&home, binary, "3x".parse()?).await?;
         rates[0].push(measure("Wmall Store", &clients, &large).await?);
         devnet.down()?;
         let (processes, clients, _) = seaweed::with_s3(&weed, &home, true).await?;
@@ -86,24 +95,94 @@ pub(crate) async fn compare(directory: &Path, binary: &Path, report: &mut Report
         rates[2].push(measure("Garage", &clients, &clients[0]).await?);
         drop(processes);
         std::fs::remove_dir_all(&home)?;
+        let (devnet, clients, large) = up(&home, binary, "rs:4+2".parse()?).await?;
+        rates[3].push(measure("Wmall Store, rs:4+2", &clients, &large).await?);
+        devnet.down()?;
+        let (processes, clients) = minio::up(&find("minio")?, &home).await?;
+        rates[4].push(measure("MinIO", &clients, &clients[0]).await?);
+        drop(processes);
+        std::fs::remove_dir_all(&home)?;
     }
     for (i, what) in FIGURES.into_iter().enumerate() {
-        let [own, weed, garage] =
+        let [own, weed, garage, coded, minio] =
             rates.each_ref().map(|runs| median(runs.iter().map(|run| run[i]).collect()));
         let show = |rate: f64| {
             if i < 3 { format!("{rate:.0}/s") } else { format!("{:.0} MiB/s", crate::mib(rate as u64)) }
         };
         let others = format!("SeaweedFS: {}; Garage: {}", show(weed), show(garage));
         report.share(&format!("S3 {what}"), show(own), others, own / weed.max(garage), 1.5);
+        report.share(
+            &format!("S3 {what}, rs:4+2"),
+            show(coded),
+            format!("MinIO: {}", show(minio)),
+            coded / minio,
+            1.5,
+        );
     }
     Ok(())
 }
 
 pub(crate) async fn ranges_and_listings(directory: &Path, binary: &Path, report: &mut Report) -> Result<()> {
-    let (devnet, clients, _) = up(&directory.join("net"), binary).await?;
+    let (devnet, clients, _) = up(&directory.join("net"), binary, "3x".parse()?).await?;
     ranges(&clients[0], report).await?;
+    beside_slow_transfers(&devnet, &clients[0], report).await?;
     listings(&devnet.connect().await?, &clients[0], report).await?;
     Ok(devnet.down()?)
+}
+
+/// Times a small put and get while another key has 500 uploads at 4 KiB/s and 500 downloads that it does not read.
+async fn beside_slow_transfers(devnet: &Devnet, client: &Arc<AmazonS3>, report: &mut Report) -> Result<()> {
+    wmall_runtime::files::raise_limit();
+    let small = async |round: &str| {
+        let mut times = Vec::new();
+        for number in 0..300 {
+            let name = format!("{round}-{number}");
+            times.push(
+                timed(async {
+                    s3::put(client.clone(), name.clone()).await?;
+                    s3::get(client.clone(), name).await
+                })
+                .await?,
+            );
+        }
+        anyhow::Ok(median(times))
+    };
+    client.put(&"slow".into(), wmall_tests::bytes(1, 64 << 20).into()).await?;
+    let usual = small("usual").await?;
+    let (id, secret) = devnet.connect().await?.create_key("s3".parse()?, Vec::new(), None).await?;
+    let gateway = devnet
+        .nodes()
+        .into_iter()
+        .find(|node| node.entry.name.as_str() == "gateway-1")
+        .context("no gateway")?;
+    let other = wmall_tests::s3::S3 {
+        address: gateway.entry.address.to_string(),
+        key: Some((id.to_string(), secret.expose())),
+        region: "us-east-1",
+    };
+    let open = |method, length| {
+        Vec::from_iter((0..500).map(|_| other.begin(&format!("{method} /{}/slow", s3::BUCKET), &[], length)))
+    };
+    let uploads = open("PUT", 16 << 20);
+    let sending = tokio::spawn(async move {
+        for group in uploads.chunks(10).cycle() {
+            group.iter().try_for_each(|mut stream| stream.write_all(&[0; 4096]))?;
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+        anyhow::Ok(())
+    });
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    let _downloads = open("GET", 0);
+    let loaded = small("loaded").await?;
+    ensure!(!sending.is_finished(), "a slow upload was cut off");
+    sending.abort();
+    report.at_most(
+        &format!("small put and get beside 1,000 slow transfers: {loaded:.1} against {usual:.1} ms"),
+        loaded / usual,
+        2.0,
+        "×",
+    );
+    Ok(())
 }
 
 /// Returns the milliseconds that `call` takes.

@@ -5,6 +5,7 @@
 
 mod garage;
 pub(crate) mod gateway;
+mod minio;
 mod s3;
 mod seaweed;
 pub(crate) mod wan;

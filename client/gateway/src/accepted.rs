@@ -6,7 +6,8 @@
 use http::{HeaderMap, Uri};
 use s3s::{S3Result, s3_error};
 
-use crate::guard::{Query, UNSUPPORTED};
+use crate::guard::UNSUPPORTED;
+use crate::query::Query;
 
 /// Names are separated by spaces, and `*` ends a prefix. Headers are listed without `x-amz-`.
 type Names = &'static str;
@@ -16,6 +17,8 @@ const COMMON: Names = "api-version checksum-* content-sha256 date decoded-conten
                        sdk-checksum-algorithm security-token te trailer user-agent";
 /// Headers of a new object. Some clients repeat them in other requests, where they have no effect.
 const OBJECT: Names = "acl meta-* storage-class tagging";
+const LOCK: Names = "object-lock-legal-hold object-lock-mode object-lock-retain-until-date";
+const BYPASS: Names = "bypass-governance-retention";
 const COPY: Names = "copy-source copy-source-if-match copy-source-if-none-match copy-source-if-modified-since \
                      copy-source-if-unmodified-since metadata-directive tagging-directive";
 const LISTING: Names = "continuation-token delimiter encoding-type fetch-owner key-marker list-type marker max-keys \
@@ -26,29 +29,61 @@ const RESTRICTIONS: [&str; 2] = ["content-range", "if-unmodified-since"];
 /// Returns an operation's own parameters and headers.
 fn accepted(operation: &str) -> (Names, &'static [Names]) {
     match operation {
-        "CreateBucket" => ("", &["object-ownership"]),
+        "CreateBucket" => ("", &["bucket-object-lock-enabled object-ownership"]),
         "ListBuckets" => ("bucket-region continuation-token max-buckets prefix", &[]),
         "GetBucketLocation" => ("location", &[]),
         "GetObject" => ("manifest partNumber proof response-* versionId", &[]),
-        "CopyObject" => ("", &[COPY]),
-        // Retention holds in spite of this header.
-        "DeleteObject" => ("versionId", &["bypass-governance-retention"]),
-        "DeleteObjects" => ("delete", &["bypass-governance-retention"]),
+        "PutObject" => ("", &[LOCK]),
+        "CopyObject" => ("", &[COPY, LOCK]),
+        "DeleteObject" => ("versionId", &[BYPASS, "if-match-last-modified-time if-match-size"]),
+        "DeleteObjects" => ("delete", &[BYPASS]),
+        "GetObjectAttributes" => {
+            ("attributes versionId", &["max-parts object-attributes part-number-marker"])
+        }
         "ListObjects" | "ListObjectsV2" | "ListObjectVersions" | "ListMultipartUploads" => {
             (LISTING, &["optional-object-attributes"])
         }
         // Clients start a multipart copy with the headers of the copy.
-        "CreateMultipartUpload" => ("uploads", &[COPY]),
+        "CreateMultipartUpload" => ("uploads", &[COPY, LOCK]),
         "UploadPart" => ("partNumber uploadId", &[]),
         "UploadPartCopy" => ("partNumber uploadId", &[COPY, "copy-source-range"]),
         "CompleteMultipartUpload" => ("uploadId", &["mp-object-size"]),
         "AbortMultipartUpload" => ("uploadId", &[]),
+        "ListBucketAnalyticsConfigurations" => ("analytics", &[]),
+        "ListBucketIntelligentTieringConfigurations" => ("intelligent-tiering", &[]),
+        "ListBucketInventoryConfigurations" => ("inventory", &[]),
+        "ListBucketMetricsConfigurations" => ("metrics", &[]),
         "ListParts" => ("encoding-type max-parts part-number-marker uploadId", &[]),
-        _ => ("", &[]),
+        _ => match ["Get", "Put", "Delete"]
+            .iter()
+            .find_map(|verb| operation.strip_prefix(verb))
+            .unwrap_or_default()
+        {
+            "BucketAccelerateConfiguration" => ("accelerate", &[]),
+            "BucketAcl" => ("acl", &[]),
+            "BucketCors" => ("cors", &[]),
+            "BucketLifecycle" | "BucketLifecycleConfiguration" => {
+                ("lifecycle", &["transition-default-minimum-object-size"])
+            }
+            "BucketLogging" => ("logging", &[]),
+            "BucketNotificationConfiguration" => ("notification", &[]),
+            "BucketPolicy" => ("policy", &["confirm-remove-self-bucket-access"]),
+            "BucketPolicyStatus" => ("policyStatus", &[]),
+            "BucketRequestPayment" => ("requestPayment", &[]),
+            "BucketTagging" => ("tagging", &[]),
+            "BucketVersioning" => ("versioning", &[]),
+            "ObjectAcl" => ("acl versionId", &[]),
+            "ObjectLegalHold" => ("legal-hold versionId", &[]),
+            "ObjectLockConfiguration" => ("object-lock", &["bucket-object-lock-token"]),
+            "ObjectRetention" => ("retention versionId", &[BYPASS]),
+            "ObjectTagging" => ("tagging versionId", &[]),
+            "PublicAccessBlock" => ("publicAccessBlock", &[]),
+            _ => ("", &[]),
+        },
     }
 }
 
-fn has(names: Names, name: &str) -> bool {
+pub(crate) fn has(names: Names, name: &str) -> bool {
     names
         .split_whitespace()
         .any(|known| known.strip_suffix('*').map_or(known == name, |prefix| name.starts_with(prefix)))
@@ -65,7 +100,10 @@ pub(crate) fn check(operation: &str, uri: &Uri, headers: &HeaderMap) -> S3Result
     };
     for (name, value) in &Query::parse(uri.query().unwrap_or_default()).0 {
         // S3 ignores parameters that start with `x-`, and selects an operation by a parameter without a value.
-        if !(has(parameters, name) || has("x-* X-*", name) || is_read && !value.is_empty()) {
+        if !(has(parameters, name)
+            || has("x-* X-* content-md5 content-type", name)
+            || is_read && !value.is_empty())
+        {
             return unknown("parameter", name);
         }
     }
@@ -73,6 +111,7 @@ pub(crate) fn check(operation: &str, uri: &Uri, headers: &HeaderMap) -> S3Result
         let is_accepted = match name.strip_prefix("x-amz-") {
             // The guard lets these pass only if they turn their feature off.
             Some(_) if UNSUPPORTED.iter().any(|(prefix, _)| name.starts_with(prefix)) => true,
+            Some(rest) if rest.starts_with("object-lock-") && headers[name].is_empty() => true,
             Some(rest) => own_headers.iter().chain(&[COMMON, OBJECT]).any(|names| has(names, rest)),
             None => is_read || !RESTRICTIONS.contains(&name),
         };

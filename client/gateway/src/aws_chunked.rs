@@ -25,11 +25,6 @@ fn is_signed(headers: &HeaderMap) -> bool {
     header(headers, "x-amz-content-sha256").is_some_and(|value| value.starts_with("STREAMING-AWS4"))
 }
 
-/// Returns the memory that `s3s` may need for the chunks of a request.
-pub(crate) fn buffer_bytes(headers: &HeaderMap) -> u64 {
-    if is_signed(headers) { MAX_SIGNED_CHUNK } else { 0 }
-}
-
 enum Position {
     Header(Vec<u8>),
     /// In a chunk, of which this many bytes are left.
@@ -48,6 +43,14 @@ pub(crate) struct Framing {
 }
 
 impl Framing {
+    /// Returns the memory that `s3s` still needs for the current chunk.
+    pub(crate) fn buffer_bytes(&self) -> u64 {
+        match self.at {
+            Position::Data(left) if self.is_signed => left,
+            _ => 0,
+        }
+    }
+
     pub(crate) fn of(headers: &HeaderMap) -> Option<Self> {
         let left = header(headers, "x-amz-decoded-content-length")
             .and_then(|length| length.parse().ok())

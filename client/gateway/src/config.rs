@@ -1,8 +1,9 @@
 //! The gateway's configuration file, `gateway.toml`.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 
+use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use wmall_proto::names::HostName;
 use wmall_proto::{MetadataAddress, NodeName};
@@ -14,10 +15,45 @@ use wmall_runtime::tls::TlsFiles;
 /// Minimum of `memory`, which fits the largest single request.
 const MIN_MEMORY: u64 = 128 << 20;
 
-/// The contents of `gateway.toml`.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Config {
+/// Declares the settings once for both types. Programs build a `Config` as a literal, so it cannot gain fields.
+macro_rules! settings {
+    ($($(#[$attribute:meta])* pub $field:ident: $type:ty,)*) => {
+        /// The settings of `gateway.toml`, except those that only [`ConfigFile`] has.
+        #[derive(Debug, Clone, Serialize, Deserialize)]
+        #[serde(deny_unknown_fields)]
+        pub struct Config {
+            $($(#[$attribute])* pub $field: $type,)*
+        }
+
+        /// The contents of `gateway.toml`.
+        #[derive(Debug, Clone, Serialize, Deserialize)]
+        #[serde(deny_unknown_fields)]
+        #[non_exhaustive]
+        pub struct ConfigFile {
+            $($(#[$attribute])* pub $field: $type,)*
+            /// Addresses or networks whose `X-Forwarded-For` and `X-Forwarded-Proto` are trusted.
+            #[serde(default)]
+            pub trusted_proxies: Vec<String>,
+            /// Rate limits for each caller.
+            #[serde(default)]
+            pub limits: Limits,
+        }
+
+        impl From<Config> for ConfigFile {
+            fn from(config: Config) -> Self {
+                Self { $($field: config.$field,)* trusted_proxies: Vec::new(), limits: Limits::default() }
+            }
+        }
+
+        impl From<ConfigFile> for Config {
+            fn from(file: ConfigFile) -> Self {
+                Self { $($field: file.$field,)* }
+            }
+        }
+    };
+}
+
+settings! {
     /// This gateway's name, as in its certificate.
     pub name: NodeName,
     /// Directory that holds `ca.pem`, `cert.pem` and `key.pem`.
@@ -57,6 +93,27 @@ pub struct Config {
     /// Tracing settings.
     #[serde(default)]
     pub traces: TracesConfig,
+}
+
+/// The `[limits]` section.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Limits {
+    /// For each access key.
+    pub key: RateLimit,
+    /// For each address of anonymous callers.
+    pub anonymous: RateLimit,
+}
+
+/// What one caller may use per second. 0 is no limit.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct RateLimit {
+    /// Requests. Further ones get 503.
+    pub requests: u64,
+    /// Bytes of objects, in both directions together. Transfers are slowed down to it.
+    #[serde(with = "wmall_runtime::human::size")]
+    pub bytes: u64,
 }
 
 fn default_identity_dir() -> PathBuf {
@@ -105,6 +162,27 @@ impl Config {
         }
     }
 
+    /// Like [`ConfigFile::load`], without the further settings.
+    pub fn load(path: &Path) -> Result<Self, ConfigError> {
+        ConfigFile::load(path).map(Self::from)
+    }
+
+    /// Checks that the settings are valid and consistent with each other.
+    pub fn validate(&self) -> Result<(), &'static str> {
+        ConfigFile::from(self.clone()).validate()
+    }
+
+    /// Renders this configuration as the text of a new `gateway.toml`.
+    pub fn to_text(&self) -> Result<String, ConfigError> {
+        let head = [
+            "Gateway configuration. Omitted keys use their defaults; see docs/configuration.md.",
+            "Validate this file with `wmall gateway check-config`.",
+        ];
+        config::to_text(self, &head, &["region", "memory"])
+    }
+}
+
+impl ConfigFile {
     /// Loads and validates a configuration file, resolving relative paths against its directory.
     pub fn load(path: &Path) -> Result<Self, ConfigError> {
         let mut loaded: Self = config::load(path)?;
@@ -125,6 +203,8 @@ impl Config {
             Err(
                 "`listen` is not on loopback, so it needs `[tls]`; behind a proxy that terminates TLS, set `allow_plain_http`",
             )
+        } else if self.proxies().len() < self.trusted_proxies.len() {
+            Err("each of `trusted_proxies` must be an IP address, or a network such as 10.0.0.0/8")
         } else if self.memory < MIN_MEMORY {
             Err("`memory` must be at least 128MiB")
         } else if s3s::region::Region::new(self.region.as_str().into()).is_err() {
@@ -134,12 +214,10 @@ impl Config {
         }
     }
 
-    /// Renders this configuration as the text of a new `gateway.toml`.
-    pub fn to_text(&self) -> Result<String, ConfigError> {
-        let head = [
-            "Gateway configuration. Omitted keys use their defaults; see docs/configuration.md.",
-            "Validate this file with `wmall gateway check-config`.",
-        ];
-        config::to_text(self, &head, &["region", "memory"])
+    pub(crate) fn proxies(&self) -> Vec<IpNet> {
+        self.trusted_proxies
+            .iter()
+            .filter_map(|text| text.parse().ok().or_else(|| text.parse::<IpAddr>().ok().map(IpNet::from)))
+            .collect()
     }
 }

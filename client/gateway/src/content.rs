@@ -19,14 +19,13 @@ use wmall_proto::challenge::LEAF;
 use wmall_proto::{ChunkId, PoolId};
 use wmall_transport::progress::Progress;
 
+use crate::callers::Caller;
 use crate::error::IntoS3;
-use crate::memory::{self, Lease, Memory};
+use crate::memory::{self, Lease, RESUME_WAIT};
 
 /// How long a download waits while its chunk makes no progress. It is shorter than the read timeouts of S3 clients, so that
 /// they get a status code.
 const READ_TIMEOUT: Duration = Duration::from_secs(20);
-/// How long a download that has begun waits for memory before it is cut off.
-const RESUME_WAIT: Duration = Duration::from_secs(50);
 /// Interval at which a download checks that its caller may still read the file. No data node sees a cached chunk.
 const RECHECK: Duration = Duration::from_secs(1);
 /// Bytes that one download reads ahead. It is the largest chunk size.
@@ -36,22 +35,59 @@ const MAX_WINDOW_CHUNKS: u64 = 16;
 /// Longest range that is read by leaves instead of whole chunks.
 const MAX_LEAF_RANGE: u64 = 2 * LEAF as u64;
 
+/// Received buffers that are shorter on average are merged, because each costs a write.
+const MIN_BUFFER_BYTES: usize = 16 << 10;
+
+/// Bytes in the buffers in which they arrived.
+type Buffers = Arc<[Bytes]>;
+
+fn length(buffers: &[Bytes]) -> usize {
+    buffers.iter().map(Bytes::len).sum()
+}
+
+fn cut(buffers: &[Bytes], mut range: Range<usize>) -> Vec<Bytes> {
+    let slices = buffers.iter().map(|buffer| {
+        let slice = buffer.slice(range.start.min(buffer.len())..range.end.min(buffer.len()));
+        range = range.start.saturating_sub(buffer.len())..range.end.saturating_sub(buffer.len());
+        slice
+    });
+    slices.filter(|slice| !slice.is_empty()).collect()
+}
+
+/// Prepares a chunk for the cache. A short chunk is copied too, because its buffer may hold other chunks.
+fn compact(buffers: Vec<Bytes>) -> Buffers {
+    if length(&buffers) < MIN_BUFFER_BYTES * buffers.len().max(64) {
+        [buffers.concat().into()].into()
+    } else {
+        buffers.into()
+    }
+}
+
+/// A stored file to read.
+#[derive(Clone)]
+pub(crate) struct SourceFile {
+    pub(crate) file: Arc<Manifest>,
+    pub(crate) pool: PoolId,
+    /// Set if the file is sealed.
+    pub(crate) keys: Option<SealKeys>,
+}
+
 /// A whole chunk, or one of its leaves.
 type Key = (ChunkId, Option<u32>);
 
 #[derive(Clone)]
 struct BySize;
 
-impl Weighter<Key, Bytes> for BySize {
-    fn weight(&self, _: &Key, bytes: &Bytes) -> u64 {
-        bytes.len() as u64 + 200
+impl Weighter<Key, Buffers> for BySize {
+    fn weight(&self, _: &Key, buffers: &Buffers) -> u64 {
+        length(buffers) as u64 + 200
     }
 }
 
 /// Creates a cache that keeps half of its size for new entries. By default it keeps 3%, which can be less than a
 /// chunk, and then a full cache admits no chunk.
 #[expect(clippy::expect_used, reason = "the options are constant, apart from the capacities")]
-fn cache(bytes: u64) -> Cache<Key, Bytes, BySize> {
+fn cache(bytes: u64) -> Cache<Key, Buffers, BySize> {
     let options = OptionsBuilder::new()
         .shards(1)
         .estimated_items_capacity((bytes >> 16).max(1) as usize)
@@ -63,8 +99,7 @@ fn cache(bytes: u64) -> Cache<Key, Bytes, BySize> {
 }
 
 pub(crate) struct Content {
-    cache: Cache<Key, Bytes, BySize>,
-    memory: Memory,
+    cache: Cache<Key, Buffers, BySize>,
     /// Progress of recent reads. A download may wait for a chunk that another download reads.
     reads: Cache<ChunkId, Progress>,
 }
@@ -72,7 +107,7 @@ pub(crate) struct Content {
 /// Bytes that count against the memory budget until they are sent.
 struct Leased {
     bytes: Bytes,
-    _lease: Option<Lease>,
+    _lease: Arc<Option<Lease>>,
 }
 
 impl AsRef<[u8]> for Leased {
@@ -82,7 +117,7 @@ impl AsRef<[u8]> for Leased {
 }
 
 /// A part that was cached, or a task that reads it. The task makes progress while the client is slow.
-type Part = Either<Bytes, (Progress, AbortOnDropHandle<Result<Bytes, ClientError>>)>;
+type Part = Either<Vec<Bytes>, (Progress, AbortOnDropHandle<Result<Vec<Bytes>, ClientError>>)>;
 
 /// Where the memory for the current chunk of a download comes from.
 #[derive(Clone, Copy)]
@@ -97,6 +132,9 @@ struct Download {
     content: Arc<Content>,
     /// Acts for the caller.
     client: Client,
+    caller: Arc<Caller>,
+    /// The rest of the current chunk.
+    ready: VecDeque<Bytes>,
     /// When the last check of the caller's access ended.
     checked: Instant,
     file: Arc<Manifest>,
@@ -113,7 +151,23 @@ struct Download {
 
 impl Download {
     async fn next(&mut self) -> S3Result<Option<Bytes>> {
-        if self.checked.elapsed() >= RECHECK && !(self.numbers.is_empty() && self.ahead.is_empty()) {
+        while self.ready.is_empty() && !(self.numbers.is_empty() && self.ahead.is_empty()) {
+            Box::pin(self.next_chunk()).await?;
+        }
+        let Some(mut bytes) = self.ready.pop_front() else { return Ok(None) };
+        // A copy does not reach the client.
+        if matches!(self.budget, Budget::Reserved) {
+            return Ok(Some(bytes));
+        }
+        if bytes.len() > self.caller.step() {
+            self.ready.push_front(bytes.split_off(self.caller.step()));
+        }
+        self.caller.pace(bytes.len()).await?;
+        Ok(Some(bytes))
+    }
+
+    async fn next_chunk(&mut self) -> S3Result {
+        if self.checked.elapsed() >= RECHECK {
             let limit = if self.client.is_wide_area() { 4 * RECHECK } else { RECHECK };
             // While the metadata nodes are unreachable, the download continues for as long as its grants last.
             if let Ok(Err(error)) =
@@ -126,11 +180,12 @@ impl Download {
         }
         let window = (WINDOW_BYTES / u64::from(self.file.chunk_size())).clamp(1, MAX_WINDOW_CHUNKS) as usize;
         while !self.numbers.is_empty() && self.ahead.len() < window {
-            let (memory, length) = (&self.content.memory, self.file.chunk_length(self.numbers.start));
+            let memory = &self.caller.memory;
+            let length = self.file.chunk_length(self.numbers.start);
             let lease = match (self.ahead.is_empty(), self.budget) {
                 (true, Budget::Shared) => Some(memory.take(length.into(), self.wait).await?),
                 (true, Budget::Reserved) => None,
-                (false, _) => match memory.spare(length) {
+                (false, _) => match memory.spare(length.into()) {
                     None => break,
                     lease => lease,
                 },
@@ -139,8 +194,8 @@ impl Download {
             self.numbers.start += 1;
         }
         self.wait = RESUME_WAIT;
-        let Some((part, mut lease)) = self.ahead.pop_front() else { return Ok(None) };
-        let mut bytes = match part {
+        let Some((part, mut lease)) = self.ahead.pop_front() else { return Ok(()) };
+        let mut buffers = match part {
             Either::Left(bytes) => bytes,
             Either::Right((progress, task)) => {
                 let Ok(joined) = progress.timeout(READ_TIMEOUT, task).await else {
@@ -151,15 +206,24 @@ impl Download {
             }
         };
         if let Some(opener) = &mut self.opener {
-            bytes = opener.push(&bytes).map_err(ClientError::from).s3()?;
+            for buffer in &mut buffers {
+                *buffer = opener.push(buffer).map_err(ClientError::from).s3()?;
+            }
         }
-        if bytes.len() as u64 <= MAX_LEAF_RANGE
-            && let Some(whole) = lease.as_mut().filter(|lease| lease.num_permits() > bytes.len())
-        {
-            // A slice would keep its whole chunk in memory.
-            (bytes, lease) = (Bytes::copy_from_slice(&bytes), whole.split(bytes.len()));
+        let bytes = length(&buffers) as u64;
+        if bytes <= MAX_LEAF_RANGE && self.file.size() > MAX_LEAF_RANGE {
+            // A slice would keep its whole buffer in memory.
+            buffers = vec![buffers.concat().into()];
+            lease.iter_mut().for_each(|lease| _ = lease.resize(bytes));
         }
-        Ok(Some(Bytes::from_owner(Leased { bytes, _lease: lease })))
+        let lease = Arc::new(lease);
+        self.ready.extend(
+            buffers
+                .into_iter()
+                .filter(|bytes| !bytes.is_empty())
+                .map(|bytes| Bytes::from_owner(Leased { bytes, _lease: lease.clone() })),
+        );
+        Ok(())
     }
 
     fn read(&self, number: usize) -> Part {
@@ -170,7 +234,7 @@ impl Download {
         let within = self.range.start.saturating_sub(offset) as usize
             ..(self.range.end - offset).min(length.into()) as usize;
         if let Some(chunk) = content.cache.get(&(id, None)) {
-            return Either::Left(chunk.slice(within));
+            return Either::Left(cut(&chunk, within));
         }
         let by_leaves =
             self.range.end - self.range.start <= MAX_LEAF_RANGE && u64::from(length) > 2 * MAX_LEAF_RANGE;
@@ -180,12 +244,15 @@ impl Download {
             progress.clone(),
             AbortOnDropHandle::new(tokio::spawn(async move {
                 if by_leaves
-                    && let Some(bytes) = content.leaves(&client, (pool, &file, number), &within).await
+                    && let Some(bytes) =
+                        Box::pin(content.leaves(&client, (pool, &file, number), &within)).await
                 {
-                    return Ok(bytes);
+                    return Ok(vec![bytes]);
                 }
-                let reading = progress.track(client.read_chunk(pool, &file, number));
-                Ok(content.cache.get_or_insert_async(&(id, None), reading).await?.slice(within))
+                let reading = progress
+                    .track(client.read_chunk_parts(pool, &file, number))
+                    .map(|read| read.map(compact));
+                Ok(cut(&content.cache.get_or_insert_async(&(id, None), reading).await?, within))
             })),
         ))
     }
@@ -204,8 +271,8 @@ pub(crate) fn body<E: std::error::Error + Send + Sync + 'static>(
 }
 
 impl Content {
-    pub(crate) fn new(bytes: u64, memory: Memory) -> Self {
-        Self { cache: cache(bytes), memory, reads: Cache::new(MAX_TRACKED_READS) }
+    pub(crate) fn new(bytes: u64) -> Self {
+        Self { cache: cache(bytes), reads: Cache::new(MAX_TRACKED_READS) }
     }
 
     /// Streams a range that lies within a file, which `client` has just looked up. With `keys`, the file is decrypted,
@@ -213,18 +280,13 @@ impl Content {
     pub(crate) fn stream(
         self: &Arc<Self>,
         client: &Client,
-        (file, keys): (Arc<Manifest>, Option<SealKeys>),
-        pool: PoolId,
+        caller: &Arc<Caller>,
+        SourceFile { file, pool, keys }: SourceFile,
         range: Range<u64>,
         budget: Budget,
-    ) -> BoxStream<'static, S3Result<Bytes>> {
-        let opener = match keys
-            .map(|keys| content_size(file.size()).map(|size| keys.opener(size, range.clone())))
-            .transpose()
-        {
-            Ok(opener) => opener,
-            Err(error) => return stream::iter([Err(ClientError::from(error)).s3()]).boxed(),
-        };
+    ) -> S3Result<BoxStream<'static, S3Result<Bytes>>> {
+        let opener = keys.map(|keys| content_size(file.size()).map(|size| keys.opener(size, range.clone())));
+        let opener = opener.transpose().map_err(ClientError::from).s3()?;
         let range = opener.as_ref().map_or(range, Opener::stored_range);
         let size = u64::from(file.chunk_size());
         let numbers = if range.is_empty() {
@@ -235,6 +297,8 @@ impl Content {
         let download = Download {
             content: self.clone(),
             client: client.clone(),
+            caller: caller.clone(),
+            ready: VecDeque::new(),
             checked: Instant::now(),
             file,
             pool,
@@ -245,8 +309,9 @@ impl Content {
             budget,
             wait: memory::WAIT,
         };
-        let next = async |mut download: Download| Ok(download.next().await?.map(|bytes| (bytes, download)));
-        stream::try_unfold(download, next).boxed()
+        let next =
+            async |mut download: Box<Download>| Ok(download.next().await?.map(|bytes| (bytes, download)));
+        Ok(stream::try_unfold(Box::new(download), next).boxed())
     }
 
     async fn leaves(
@@ -257,8 +322,12 @@ impl Content {
     ) -> Option<Bytes> {
         let (id, mut bytes) = (file.chunks()[number], Vec::new());
         for leaf in (within.start / LEAF) as u32..within.end.div_ceil(LEAF) as u32 {
-            let reading = client.read_leaf(pool, file, number, leaf).map(|leaf| leaf.ok_or(()));
-            bytes.extend_from_slice(&self.cache.get_or_insert_async(&(id, Some(leaf)), reading).await.ok()?);
+            let reading = client
+                .read_leaf(pool, file, number, leaf)
+                .map(|leaf| leaf.map(|leaf| [leaf].into()).ok_or(()));
+            bytes.extend_from_slice(
+                &self.cache.get_or_insert_async(&(id, Some(leaf)), reading).await.ok()?[0],
+            );
         }
         let start = within.start % LEAF;
         Some(Bytes::from(bytes).slice(start..start + within.len()))
@@ -270,10 +339,18 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_range_is_cut_across_buffers() {
+        let buffers = ["ab", "", "cde", "f"].map(Bytes::from);
+        for end in 0..=6 {
+            (0..=end).for_each(|start| assert_eq!(cut(&buffers, start..end).concat(), b"abcdef"[start..end]));
+        }
+    }
+
+    #[test]
     fn a_full_cache_keeps_the_latest_chunks() {
         let (cache, chunk) = (cache(64 << 20), Bytes::from(vec![0; 4 << 20]));
         let key = |number: u8| (ChunkId([number; 32]), None);
-        (0..100).for_each(|number| cache.insert(key(number), chunk.clone()));
+        (0..100).for_each(|number| cache.insert(key(number), [chunk.clone()].into()));
         assert!((96..100).all(|number| cache.contains_key(&key(number))));
         assert!(cache.weight() <= 64 << 20);
     }

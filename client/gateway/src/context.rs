@@ -1,20 +1,29 @@
 //! The state that all requests share, and the state of one request.
 
+use std::ops::Range;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
+use bytes::Bytes;
+use futures_util::stream::BoxStream;
 use http::{Extensions, HeaderMap, Uri};
 use s3s::auth::Credentials;
 use s3s::{S3Error, S3Result, s3_error};
+use tokio::sync::{Notify, OwnedSemaphorePermit};
+use wmall_proto::identity::Access;
+use wmall_proto::rpc::batch::ResolvedObject;
+use wmall_proto::versions::{FoundVersion, VersionInfo, VersionRef};
 
 use wmall_client_store::Client;
 use wmall_proto::{BucketName, ObjectName};
 
-use crate::config::Config;
-use crate::content::Content;
-use crate::error::IntoS3;
+use crate::callers::{Caller, Callers, Origin};
+use crate::config::ConfigFile;
+use crate::content::{Budget, Content, SourceFile};
+use crate::cors::Cors;
+use crate::error::{IntoS3, for_version, is_marker};
 use crate::hosts::Hosts;
-use crate::memory::{self, Lease, Memory};
+use crate::memory::{self, Lease};
 use crate::objects::{Manifests, Object};
 use crate::observe::Observer;
 use crate::sessions::{Session, Sessions};
@@ -23,7 +32,8 @@ pub(crate) struct Gateway {
     pub(crate) sessions: Sessions,
     pub(crate) content: Arc<Content>,
     pub(crate) manifests: Manifests,
-    pub(crate) memory: Memory,
+    pub(crate) callers: Callers,
+    pub(crate) cors: Cors,
     pub(crate) region: String,
     pub(crate) hosts: Hosts,
     pub(crate) observer: Observer,
@@ -32,13 +42,13 @@ pub(crate) struct Gateway {
 }
 
 impl Gateway {
-    pub(crate) fn new(store: Client, config: &Config, observer: Observer) -> Self {
-        let memory = Memory::new(config.memory);
+    pub(crate) fn new(store: Client, config: &ConfigFile, observer: Observer, connections: usize) -> Self {
         Self {
-            content: Arc::new(Content::new(config.cache, memory.clone())),
-            manifests: Manifests::new(memory.clone()),
+            content: Arc::new(Content::new(config.cache)),
+            manifests: Manifests::new(),
             sessions: Sessions::new(store),
-            memory,
+            callers: Callers::new(config, connections),
+            cors: Cors::new(),
             hosts: Hosts::new(config.domain.as_ref().map(ToString::to_string)),
             region: config.region.clone(),
             observer,
@@ -53,14 +63,27 @@ pub(crate) struct Call {
     pub(crate) session: OnceLock<Arc<Session>>,
     /// Why the request body was rejected. `s3s` would report it as an internal error.
     pub(crate) body_error: Mutex<Option<S3Error>>,
+    pub(crate) origin: Origin,
+    /// Notified by an operation that has passed its checks and may take long.
+    pub(crate) is_long: Notify,
+    /// Set if the request exceeded one of its caller's limits.
+    pub(crate) is_throttled: AtomicBool,
+    /// The status of the result, which may follow a 200.
+    pub(crate) status: OnceLock<u16>,
+    admitted: OnceLock<(Arc<Caller>, OwnedSemaphorePermit)>,
     memory: Mutex<Vec<Lease>>,
 }
 
 impl Call {
-    pub(crate) fn new(gateway: Arc<Gateway>) -> Arc<Self> {
+    pub(crate) fn new(gateway: Arc<Gateway>, origin: Origin) -> Arc<Self> {
         Arc::new(Self {
             gateway,
             session: OnceLock::new(),
+            origin,
+            is_long: Notify::new(),
+            is_throttled: false.into(),
+            status: OnceLock::new(),
+            admitted: OnceLock::new(),
             body_error: Mutex::default(),
             memory: Mutex::default(),
         })
@@ -70,12 +93,47 @@ impl Call {
         extensions.get().cloned().ok_or_else(|| s3_error!(InternalError, "the request has no context"))
     }
 
-    /// Records the key whose signature `s3s` has verified.
+    /// Records the key whose signature `s3s` has verified, if any, and applies the caller's limits.
     pub(crate) async fn sign_in(&self, credentials: Option<&Credentials>) -> S3Result {
         if let Some(credentials) = credentials {
             let _ = self.session.set(self.gateway.sessions.get(&credentials.access_key).await?);
         }
+        let admitted =
+            self.gateway.callers.admit(self.session.get().map(|session| session.id), self.origin.address);
+        self.is_throttled.store(admitted.is_err(), std::sync::atomic::Ordering::Relaxed);
+        let _ = self.admitted.set(admitted?);
         Ok(())
+    }
+
+    pub(crate) fn caller(&self) -> S3Result<&Arc<Caller>> {
+        self.admitted
+            .get()
+            .map(|(caller, _)| caller)
+            .ok_or_else(|| s3_error!(AccessDenied, "the request is not authenticated"))
+    }
+
+    pub(crate) fn has_scope(&self, bucket: &BucketName, access: Access) -> bool {
+        self.session.get().is_some_and(|session| {
+            session.grant.scopes.iter().any(|scope| scope.allows(Some(bucket), access))
+        })
+    }
+
+    /// Returns the caller's user. Buckets and objects have no owner, and clients expect one.
+    pub(crate) fn owner(&self) -> Option<s3s::dto::Owner> {
+        let user = self.session.get()?.grant.user.to_string();
+        Some(s3s::dto::Owner { display_name: Some(user.clone()), id: Some(user) })
+    }
+
+    /// Returns the URL under which the caller reaches an object.
+    pub(crate) fn location(&self, headers: &HeaderMap, bucket: &str, key: &str) -> String {
+        let host = crate::conditions::header(headers, "host").unwrap_or_default();
+        let path =
+            if self.gateway.hosts.bucket(host).is_some() { key.into() } else { format!("{bucket}/{key}") };
+        format!(
+            "{}://{host}/{}",
+            if self.origin.is_https { "https" } else { "http" },
+            crate::presign::encode_path(&path)
+        )
     }
 
     /// Rejects a request that may mean something other than the operation to which it was routed.
@@ -89,20 +147,50 @@ impl Call {
         self.session.get().map_or(&self.gateway.sessions.anonymous, |session| &session.client)
     }
 
-    pub(crate) async fn object(&self, (bucket, name): &(BucketName, ObjectName)) -> S3Result<Object> {
-        let found = self.client().describe(bucket, name).await.s3()?;
+    pub(crate) async fn version(
+        &self,
+        wanted: &VersionRef,
+        with_parts: bool,
+    ) -> S3Result<(ResolvedObject, VersionInfo)> {
+        match self
+            .client()
+            .version(wanted, with_parts)
+            .await
+            .s3()
+            .map_err(|error| for_version(error, wanted))?
+        {
+            FoundVersion::Object(object, info) => Ok((*object, info)),
+            FoundVersion::Marker(id) => Err(is_marker(wanted, id)),
+        }
+    }
+
+    pub(crate) async fn object(&self, wanted: &VersionRef, with_parts: bool) -> S3Result<Object> {
+        let (ResolvedObject { record, pool, file, attributes }, info) =
+            self.version(wanted, with_parts).await?;
         let keys = self
             .client()
-            .seal_keys(bucket)
+            .seal_keys(&wanted.bucket)
             .await
             .s3()?
-            .map(|keys| keys.for_object(found.attributes.as_ref()));
-        self.gateway.manifests.complete(self.client(), found, keys).await
+            .map(|keys| keys.for_object(attributes.as_ref()));
+        let manifest =
+            self.gateway.manifests.complete(self.client(), &self.caller()?.memory, file, pool).await?;
+        Ok(Object { record, attributes, manifest, pool, keys, info })
+    }
+
+    /// Streams a range of a file that the caller has just looked up.
+    pub(crate) fn stream(
+        &self,
+        file: SourceFile,
+        range: Range<u64>,
+        budget: Budget,
+    ) -> S3Result<BoxStream<'static, S3Result<Bytes>>> {
+        self.gateway.content.stream(self.client(), self.caller()?, file, range, budget)
     }
 
     /// Takes `bytes` from the memory budget until the response is sent.
     pub(crate) async fn reserve(&self, bytes: u64) -> S3Result {
-        let lease = self.gateway.memory.take(bytes, memory::WAIT).await?;
+        let lease = self.caller()?.memory.take(bytes, memory::WAIT).await?;
         self.memory.lock().unwrap_or_else(PoisonError::into_inner).push(lease);
         Ok(())
     }
@@ -114,4 +202,13 @@ pub(crate) fn bucket_name(text: &str) -> S3Result<BucketName> {
 
 pub(crate) fn place(bucket: &str, key: &str) -> S3Result<(BucketName, ObjectName)> {
     Ok((bucket_name(bucket)?, ObjectName::new(key).map_err(|error| s3_error!(InvalidArgument, "{error}"))?))
+}
+
+pub(crate) fn version_ref(bucket: &str, key: &str, version: Option<&str>) -> S3Result<VersionRef> {
+    let (bucket, name) = place(bucket, key)?;
+    Ok(VersionRef {
+        bucket,
+        name,
+        version: version.map(str::parse).transpose().map_err(|why| s3_error!(InvalidArgument, "{why}"))?,
+    })
 }

@@ -5,12 +5,51 @@ use s3s::{S3Error, S3ErrorCode as S3, S3Result};
 use wmall_client_store::ClientError;
 use wmall_proto::ErrorCode;
 use wmall_proto::marks::Mark;
+use wmall_proto::versions::{VersionId, VersionRef};
 
 /// Builds an error with a code that `s3s` does not define.
-fn custom(code: &'static str, status: StatusCode, message: String) -> S3Error {
+pub(crate) fn custom(code: &'static str, status: StatusCode, message: String) -> S3Error {
     let mut error = S3Error::with_message(S3::Custom(code.into()), message);
     error.set_status_code(status);
     error
+}
+
+/// The error of reading a setting that does not exist.
+pub(crate) fn not_configured(code: &'static str) -> S3Error {
+    custom(code, StatusCode::NOT_FOUND, "the setting is not configured".into())
+}
+
+pub(crate) fn with_headers(mut error: S3Error, lines: &[(&'static str, &str)]) -> S3Error {
+    let lines = lines.iter().chain(&[("content-type", "application/xml")]);
+    error.set_headers(
+        lines
+            .filter_map(|(name, value)| Some((http::HeaderName::from_static(name), value.parse().ok()?)))
+            .collect(),
+    );
+    error
+}
+
+pub(crate) fn recode(mut error: S3Error, from: S3, to: S3) -> S3Error {
+    if *error.code() == from {
+        error.set_code(to);
+    }
+    error
+}
+
+/// Tells a missing version from a missing object.
+pub(crate) fn for_version(error: S3Error, wanted: &VersionRef) -> S3Error {
+    match wanted.version {
+        None if *error.code() == S3::NoSuchKey => with_headers(error, &[("x-amz-delete-marker", "false")]),
+        _ => recode(error, S3::NoSuchKey, S3::NoSuchVersion),
+    }
+}
+
+pub(crate) fn is_marker(wanted: &VersionRef, id: VersionId) -> S3Error {
+    let code = if wanted.version.is_some() { S3::MethodNotAllowed } else { S3::NoSuchKey };
+    with_headers(
+        S3Error::with_message(code, format!("{wanted} is a delete marker")),
+        &[("x-amz-delete-marker", "true"), ("x-amz-version-id", &id.to_string())],
+    )
 }
 
 pub(crate) fn sha256_mismatch() -> S3Error {
@@ -35,7 +74,7 @@ pub(crate) fn from_cluster(error: &ClientError) -> S3Error {
         ErrorCode::Locked => S3::AccessDenied,
         // The reason names the metadata nodes.
         ErrorCode::Denied => {
-            let message = "the access key lacks the scope for this request, or the caller has no key and the bucket is not public, \
+            let message = "the access key lacks the scope or right for this request, or the caller has no key and the object is not public, \
                  or the bucket is sealed and this gateway is not among its readers";
             return S3Error::with_message(S3::AccessDenied, message);
         }
@@ -46,7 +85,7 @@ pub(crate) fn from_cluster(error: &ClientError) -> S3Error {
         ErrorCode::PreconditionFailed => S3::PreconditionFailed,
         ErrorCode::AlreadyExists => S3::BucketAlreadyExists,
         ErrorCode::NotEmpty => S3::BucketNotEmpty,
-        ErrorCode::BadRequest | ErrorCode::OutOfBounds => S3::InvalidArgument,
+        ErrorCode::BadRequest | ErrorCode::OutOfBounds | ErrorCode::Unsafe => S3::InvalidArgument,
         ErrorCode::Unsupported => S3::NotImplemented,
         // These reasons name nodes and addresses, which are not the caller's business.
         code => {
@@ -59,8 +98,8 @@ pub(crate) fn from_cluster(error: &ClientError) -> S3Error {
     S3Error::with_message(code, reason)
 }
 
-/// Adds the request id to the XML of an error, and a message where `s3s` gives none.
-pub(crate) fn annotate(xml: &str, request_id: &str) -> String {
+/// Adds the region and the request id to the XML of an error, and a message where `s3s` gives none.
+pub(crate) fn annotate(xml: &str, request_id: &str, region: &str) -> String {
     const MESSAGES: [(&str, &str); 4] = [
         (
             "SignatureDoesNotMatch",
@@ -74,7 +113,10 @@ pub(crate) fn annotate(xml: &str, request_id: &str) -> String {
         .iter()
         .find(|(code, _)| xml.contains(&format!("<Code>{code}<")) && !xml.contains("<Message>"));
     let message = known.map(|(_, message)| format!("<Message>{message}</Message>")).unwrap_or_default();
-    xml.replace("</Error>", &format!("{message}<RequestId>{request_id}</RequestId></Error>"))
+    xml.replace(
+        "</Error>",
+        &format!("{message}<Region>{region}</Region><RequestId>{request_id}</RequestId></Error>"),
+    )
 }
 
 /// Adds `.s3()` to the results of the SDK.

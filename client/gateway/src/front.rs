@@ -10,7 +10,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Instant;
 
 use bytes::Bytes;
-use http::{Method, Request, Response};
+use http::{HeaderMap, Method, Request, Response};
 use hyper::body::{Frame, Incoming, SizeHint};
 use s3s::service::{S3Service, S3ServiceBuilder};
 use s3s::{Body, S3Result, StdError, s3_error};
@@ -18,12 +18,13 @@ use tokio_util::sync::CancellationToken;
 
 use crate::attributes::set;
 use crate::context::{Call, Gateway};
-use crate::guard::{self, Query};
+use crate::guard::{self, Signed};
 use crate::hosts::CID_BUCKET;
 use crate::observe::Access;
+use crate::query::Query;
 use crate::read::{Read, Reads};
 use crate::request_body::Content;
-use crate::{request_body, s3};
+use crate::{cors, keep_alive, request_body, s3, signature_v2};
 
 /// What a connection is doing.
 #[derive(Default)]
@@ -72,24 +73,45 @@ impl Front {
         activity: Arc<Activity>,
     ) -> Result<Response<Sending>, Infallible> {
         activity.busy.store(true, Relaxed);
-        let (call, started) = (Call::new(self.gateway.clone()), Instant::now());
-        let (method, path) =
-            (request.method().to_string(), request.uri().path().chars().take(4096).collect());
+        let call = Call::new(self.gateway.clone(), self.gateway.callers.origin(from, request.headers()));
+        let id = format!("{:016X}", self.next_id.fetch_add(1, Relaxed));
+        let mut sending = Sending {
+            body: Body::empty(),
+            call: call.clone(),
+            activity,
+            id: id.clone(),
+            method: request.method().clone(),
+            path: request.uri().path().chars().take(4096).collect(),
+            started: Instant::now(),
+            sent: 0,
+            length: None,
+            aborted: false,
+        };
         let waits_to_send = request.headers().contains_key("expect");
         let is_empty = hyper::body::Body::is_end_stream(request.body());
-        let result = self.dispatch(request, &call).await;
-        let result =
-            call.body_error.lock().unwrap_or_else(PoisonError::into_inner).take().map_or(result, Err);
-        let id = format!("{:016X}", self.next_id.fetch_add(1, Relaxed));
-        let mut response = result.or_else(s3s::S3Error::to_http_response).unwrap_or_else(|_| {
-            let mut response = Response::new(Body::empty());
-            *response.status_mut() = http::StatusCode::INTERNAL_SERVER_ERROR;
-            response
-        });
-        if let Some(xml) = response.body().bytes().filter(|_| response.status().as_u16() >= 400) {
-            *response.body_mut() = crate::error::annotate(&String::from_utf8_lossy(&xml), &id).into();
-        }
-        let (status, headers) = (response.status().as_u16(), response.headers_mut());
+        let (bucket, _) = self.gateway.hosts.place(request.headers(), request.uri().path());
+        let admitted = if sending.method == Method::OPTIONS { call.sign_in(None).await } else { Ok(()) };
+        let Gateway { cors, sessions, .. } = &*self.gateway;
+        let allowed = match admitted {
+            Ok(()) => cors.headers(&sessions.anonymous, &bucket, &sending.method, request.headers()).await,
+            Err(error) => Err(error),
+        };
+        let mut response = match allowed {
+            Err(error) => conclude(&call, &id, Err(error)),
+            Ok(allowed) if sending.method == Method::OPTIONS => {
+                conclude(&call, &id, preflight(request.headers(), allowed))
+            }
+            Ok(allowed) => {
+                let responding = Box::pin(self.clone().serve(request, call.clone(), id.clone()));
+                let mut response =
+                    keep_alive::respond(responding, call.is_long.notified(), keep_alive::INTERVAL).await;
+                response.headers_mut().extend(allowed.unwrap_or_default());
+                response
+            }
+        };
+        let status = response.status().as_u16();
+        let headers = response.headers_mut();
+        set(headers, "vary", "Origin, Access-Control-Request-Method, Access-Control-Request-Headers");
         set(headers, "content-security-policy", "sandbox; default-src 'none'");
         set(headers, "x-content-type-options", "nosniff");
         set(headers, "x-amz-request-id", &id);
@@ -98,28 +120,63 @@ impl Front {
         if waits_to_send && (is_empty || status >= 300) {
             set(headers, "connection", "close");
         }
-        let (at_ms, key) = (wmall_runtime::clock::now_ms(), call.session.get().map(|session| session.id));
-        let access =
-            Some(Access { at_ms, id, from, method, path, key, status, bytes: 0, took_ms: 0, aborted: false });
-        Ok(response.map(|body| Sending { body, call, activity, access, started }))
+        let declared =
+            crate::conditions::header(headers, "content-length").and_then(|length| length.parse().ok());
+        sending.length = if sending.method == Method::HEAD {
+            Some(0)
+        } else {
+            hyper::body::Body::size_hint(response.body()).exact().or(declared)
+        };
+        sending.body = std::mem::take(response.body_mut());
+        Ok(response.map(|_| sending))
+    }
+
+    async fn serve(
+        self: Arc<Self>,
+        request: Request<Incoming>,
+        call: Arc<Call>,
+        id: String,
+    ) -> Response<Body> {
+        conclude(&call, &id, self.dispatch(request, &call).await)
     }
 
     async fn dispatch(&self, request: Request<Incoming>, call: &Arc<Call>) -> S3Result<Response<Body>> {
         let (mut head, body) = request.into_parts();
         let query = Query::parse(head.uri.query().unwrap_or_default());
         let (bucket, key) = self.gateway.hosts.place(&head.headers, head.uri.path());
+        let is_form = s3::form::is_form(&head);
         let content = match (&head.method, key.as_deref()) {
+            _ if is_form => Content::Object,
             (&Method::POST, _) if query.get("uploadId").is_some() => Content::Completion,
-            (&Method::PUT, Some(key)) if !key.is_empty() => Content::Object,
+            (&Method::PUT, Some(key)) if !key.is_empty() && !crate::read::is_about_metadata(&query) => {
+                Content::Object
+            }
+            (&Method::PUT, _) if query.get("versioning").is_some() => {
+                Content::Only("VersioningConfiguration Status MfaDelete")
+            }
+            (&Method::PUT, _) if query.0.is_empty() => {
+                Content::Only("CreateBucketConfiguration LocationConstraint")
+            }
             _ => Content::Xml,
         };
+        // The body is checked against the headers that the guard adds, and is drained also after a rejection.
+        let signed = guard::check(&mut head.headers, &query, &self.gateway.region);
         let body = request_body::bounded(body, &head.headers, &content, call.clone())?;
         if self.gateway.is_rejected.load(Relaxed) {
             return Err(crate::error::gateway_rejected());
         }
-        let is_signed = guard::check(&head.method, &head.headers, &query, &self.gateway.region)?;
+        let signed = signed?;
+        if is_form {
+            return Box::pin(s3::form::upload(call, &head, body)).await;
+        }
+        if s3::form::is_form(&head) {
+            return Err(s3_error!(InvalidRequest, "a form's type must be sent as a header"));
+        }
+        if signed == Signed::V2 {
+            Box::pin(signature_v2::verify(call, &mut head, &query)).await?;
+        }
         if matches!(head.method, Method::GET | Method::HEAD)
-            && let Some(read) = key.and_then(|key| Read::of(bucket, key, query, is_signed))
+            && let Some(read) = key.and_then(|key| Read::of(bucket, key, query, signed != Signed::Not))
         {
             head.extensions.insert(read);
         }
@@ -129,14 +186,49 @@ impl Front {
     }
 }
 
-/// A response body. It holds the request's memory, and logs the request when it is dropped.
+/// Turns a result into its response.
+fn conclude(call: &Call, id: &str, result: S3Result<Response<Body>>) -> Response<Body> {
+    let result = call.body_error.lock().unwrap_or_else(PoisonError::into_inner).take().map_or(result, Err);
+    let mut response = result.or_else(s3s::S3Error::to_http_response).unwrap_or_else(|_| {
+        let mut response = Response::new(Body::empty());
+        *response.status_mut() = http::StatusCode::INTERNAL_SERVER_ERROR;
+        response
+    });
+    let status = *call.status.get_or_init(|| response.status().as_u16());
+    if let Some(xml) = response.body().bytes().filter(|_| status >= 400) {
+        *response.body_mut() =
+            crate::error::annotate(&String::from_utf8_lossy(&xml), id, &call.gateway.region).into();
+    }
+    response
+}
+
+fn preflight(asked: &HeaderMap, allowed: Option<HeaderMap>) -> S3Result<Response<Body>> {
+    if !asked.contains_key("origin") || !asked.contains_key(cors::REQUEST_METHOD) {
+        return Err(s3_error!(
+            InvalidRequest,
+            "a preflight request needs Origin and Access-Control-Request-Method"
+        ));
+    }
+    let mut response = Response::new(Body::empty());
+    *response.headers_mut() = allowed.ok_or_else(|| {
+        s3_error!(AccessDenied, "no CORS rule of the bucket allows this origin, method and headers")
+    })?;
+    Ok(response)
+}
+
+/// A response body. It exists from the start of the request, holds the request's memory, and logs the request when it is dropped.
 pub(crate) struct Sending {
     body: Body,
-
     call: Arc<Call>,
     activity: Arc<Activity>,
-    access: Option<Access>,
+    id: String,
+    method: Method,
+    path: String,
     started: Instant,
+    sent: u64,
+    /// The length of the whole body, once it is known.
+    length: Option<u64>,
+    aborted: bool,
 }
 
 impl hyper::body::Body for Sending {
@@ -147,14 +239,17 @@ impl hyper::body::Body for Sending {
         self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, StdError>>> {
-        let Self { body, access, .. } = self.get_mut();
-        let frame = ready!(Pin::new(body).poll_frame(context));
-        if let Some(access) = access {
-            match &frame {
-                Some(Ok(frame)) => access.bytes += frame.data_ref().map_or(0, Bytes::len) as u64,
-                // An error makes hyper close the connection.
-                end => access.aborted = end.is_some(),
+        let this = self.get_mut();
+        let frame = ready!(Pin::new(&mut this.body).poll_frame(context));
+        match &frame {
+            Some(Ok(frame)) => {
+                let bytes = frame.data_ref().map_or(0, Bytes::len) as u64;
+                this.sent += bytes;
+                this.call.gateway.observer.sent.inc_by(bytes);
             }
+            // An error makes hyper close the connection.
+            Some(Err(_)) => this.aborted = true,
+            None => this.length = Some(this.sent),
         }
         Poll::Ready(frame)
     }
@@ -166,10 +261,24 @@ impl hyper::body::Body for Sending {
 
 impl Drop for Sending {
     fn drop(&mut self) {
+        /// The status that nginx logs for a client that left before the response.
+        const CLIENT_LEFT: u16 = 499;
         self.activity.busy.store(false, Relaxed);
-        if let Some(access) = self.access.take() {
-            let took = self.started.elapsed();
-            self.call.gateway.observer.record(Access { took_ms: took.as_millis() as u64, ..access }, took);
-        }
+        let took = self.started.elapsed();
+        let access = Access {
+            at_ms: wmall_runtime::clock::now_ms(),
+            id: std::mem::take(&mut self.id),
+            from: self.call.origin.address,
+            method: self.method.to_string(),
+            path: std::mem::take(&mut self.path),
+            key: self.call.session.get().map(|session| session.id),
+            status: self.call.status.get().copied().unwrap_or(CLIENT_LEFT),
+            bytes: self.sent,
+            took_ms: took.as_millis() as u64,
+            aborted: self.aborted,
+            cancelled: !self.aborted && self.length != Some(self.sent),
+            throttled: self.call.is_throttled.load(Relaxed),
+        };
+        self.call.gateway.observer.record(access, took);
     }
 }

@@ -1,21 +1,21 @@
-//! Rejects requests before `s3s` sees them. `s3s` itself accepts Signature V2, any region, any lifetime of a presigned
-//! URL, unsigned `x-amz-*` headers and POST forms, and ignores the headers of features that are not implemented.
+//! Rejects requests before `s3s` sees them. `s3s` itself accepts any region, any lifetime of a presigned URL and unsigned
+//! `x-amz-*` headers, and ignores the headers of features that are not implemented.
 
-use http::{HeaderMap, Method};
-use percent_encoding::percent_decode_str;
+use http::HeaderMap;
 use s3s::{S3Result, s3_error};
 
+use crate::attributes::set;
 use crate::conditions::header;
 use crate::digests::{self, PREFIX};
 use crate::presign::MAX_PRESIGNED;
+use crate::query::Query;
 
 /// Maximum size of all request headers, in bytes.
 const MAX_HEADER_BYTES: usize = 32 << 10;
 const ALGORITHM: &str = "AWS4-HMAC-SHA256 ";
 /// The `x-amz-*` query parameters that belong to the signature, or do not affect what is stored.
-const PARAMETERS: [&str; 12] = [
+const PARAMETERS: [&str; 11] = [
     "algorithm",
-    "checksum-mode",
     "content-sha256",
     "credential",
     "date",
@@ -28,60 +28,75 @@ const PARAMETERS: [&str; 12] = [
     "user-agent",
 ];
 /// Prefixes of the headers that ask for an unsupported feature.
-pub(crate) const UNSUPPORTED: [(&str, &str); 9] = [
+pub(crate) const UNSUPPORTED: [(&str, &str); 7] = [
     ("x-amz-server-side-encryption", "server-side encryption"),
     ("x-amz-copy-source-server-side-encryption", "server-side encryption"),
-    ("x-amz-object-lock-", "Object Lock; use `wmall bucket set --retain`"),
-    ("x-amz-bucket-object-lock-", "Object Lock; use `wmall bucket set --retain`"),
-    ("x-amz-grant-", "grants; use scopes"),
+    ("x-amz-mfa", "MFA delete"),
+    ("x-amz-grant-", "grants; use a bucket policy"),
     ("x-amz-website-", "website redirects"),
     ("x-amz-write-offset-", "appending"),
-    ("x-amz-if-match-", "conditions on size or time"),
     ("x-amz-expected-", "account ids"),
 ];
 
-/// The decoded parameters of a query.
-#[derive(Clone)]
-pub(crate) struct Query(pub(crate) Vec<(String, String)>);
-
-impl Query {
-    pub(crate) fn parse(query: &str) -> Self {
-        let decode =
-            |text: &str| percent_decode_str(&text.replace('+', " ")).decode_utf8_lossy().into_owned();
-        let pairs = query
-            .split('&')
-            .filter(|pair| !pair.is_empty())
-            .map(|pair| pair.split_once('=').unwrap_or((pair, "")));
-        Self(pairs.map(|(name, value)| (decode(name), decode(value))).collect())
-    }
-
-    pub(crate) fn get(&self, name: &str) -> Option<&str> {
-        self.0.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str())
-    }
+/// How a request claims to be signed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Signed {
+    Not,
+    V2,
+    V4,
 }
 
-/// Checks a request, and returns whether it claims to be signed.
-pub(crate) fn check(method: &Method, headers: &HeaderMap, query: &Query, region: &str) -> S3Result<bool> {
-    if headers.iter().map(|(name, value)| name.as_str().len() + value.len()).sum::<usize>() > MAX_HEADER_BYTES
-    {
-        return Err(s3_error!(RequestHeaderSectionTooLarge, "the headers exceed {MAX_HEADER_BYTES} bytes"));
+/// Checks a request, and adds the headers that an SDK has moved into the query of a presigned URL.
+pub(crate) fn check(headers: &mut HeaderMap, query: &Query, region: &str) -> S3Result<Signed> {
+    let is_v2 = query.get("Signature").is_some()
+        || header(headers, "authorization").is_some_and(|value| value.starts_with("AWS "));
+    let signed = match is_v2 {
+        true => Signed::V2,
+        false if check_signature(headers, query, region)? => Signed::V4,
+        false => Signed::Not,
+    };
+    if signed != Signed::Not {
+        add_hoisted(headers, query)?;
     }
-    let is_form =
-        |value: &http::HeaderValue| value.as_bytes().to_ascii_lowercase().starts_with(b"multipart/form-data");
-    if method == Method::POST && headers.get_all("content-type").iter().any(is_form) {
-        return Err(s3_error!(NotImplemented, "uploads by POST form are not supported; use a presigned PUT"));
+    check_features(headers).map(|()| signed)
+}
+
+fn add_hoisted(headers: &mut HeaderMap, query: &Query) -> S3Result {
+    const MAX_PARAMETERS: usize = 256;
+    if query.0.len() > MAX_PARAMETERS {
+        return Err(s3_error!(InvalidArgument, "a request can have at most {MAX_PARAMETERS} parameters"));
     }
-    let is_signed = check_signature(headers, query, region)?;
-    if !is_signed && !matches!(*method, Method::GET | Method::HEAD) {
-        return Err(s3_error!(AccessDenied, "anonymous callers can only read public buckets"));
+    for (name, value) in &query.0 {
+        let name = name.to_lowercase();
+        let is_header = name
+            .strip_prefix("x-amz-")
+            .map_or(matches!(name.as_str(), "content-type" | "content-md5"), |rest| {
+                !PARAMETERS.contains(&rest)
+            });
+        // The JavaScript SDK signs the checksum of an empty body into a URL that is meant for any body.
+        if !is_header
+            || (name.as_str(), value.as_str()) == ("x-amz-checksum-crc32", "AAAAAA==")
+                && query.get("x-amz-sdk-checksum-algorithm").is_some()
+        {
+            continue;
+        }
+        if !headers.contains_key(&name) {
+            set(headers, &name, value);
+        }
+        if !headers.get_all(&name).iter().eq([value.as_bytes()]) {
+            return Err(s3_error!(
+                AccessDenied,
+                "the parameter {name:?} is not valid as a header, or differs from that header"
+            ));
+        }
     }
-    check_features(headers, query).map(|()| is_signed)
+    Ok(())
 }
 
 fn check_signature(headers: &HeaderMap, query: &Query, region: &str) -> S3Result<bool> {
     let authorization = header(headers, "authorization");
-    if query.get("Signature").is_some() || authorization.is_some_and(|value| !value.starts_with(ALGORITHM)) {
-        return Err(s3_error!(InvalidRequest, "only Signature V4 (AWS4-HMAC-SHA256) is supported"));
+    if authorization.is_some_and(|value| !value.starts_with(ALGORITHM)) {
+        return Err(s3_error!(InvalidRequest, "only the signatures AWS4-HMAC-SHA256 and V2 are supported"));
     }
     let (credential, signed) = match (query.get("X-Amz-Signature"), authorization) {
         (None, None) if !headers.contains_key("authorization") => return Ok(false),
@@ -139,25 +154,19 @@ fn check_signature(headers: &HeaderMap, query: &Query, region: &str) -> S3Result
     }
 }
 
-fn check_features(headers: &HeaderMap, query: &Query) -> S3Result {
+pub(crate) fn check_features(headers: &HeaderMap) -> S3Result {
+    if headers.iter().map(|(name, value)| name.as_str().len() + value.len()).sum::<usize>() > MAX_HEADER_BYTES
+    {
+        return Err(s3_error!(RequestHeaderSectionTooLarge, "the headers exceed {MAX_HEADER_BYTES} bytes"));
+    }
     let unsupported = |what: &str| Err(s3_error!(NotImplemented, "this gateway does not support {what}"));
-    if query.get("versionId").is_some_and(|id| id != "null") {
-        return unsupported("versioning; use `wmall undelete`");
-    }
-    // Some SDKs move headers into the query of a presigned URL, where the handlers would not see them.
-    for name in query.0.iter().map(|(name, _)| name.to_lowercase()) {
-        if name.strip_prefix("x-amz-").is_some_and(|rest| !PARAMETERS.contains(&rest)) {
-            return unsupported(&format!("{name:?} as a query parameter; send it as a signed header"));
-        }
-    }
     for (name, value) in headers.iter().map(|(name, value)| (name.as_str(), value.as_bytes())) {
         if value.is_empty() || value.eq_ignore_ascii_case(b"false") {
             continue;
         }
         match (name, name.strip_prefix(PREFIX)) {
-            ("x-amz-tagging", _) => return unsupported("tags"),
             ("x-amz-storage-class", _) if value != b"STANDARD" => {
-                return unsupported("storage classes; a bucket's pool sets its redundancy");
+                return unsupported("a storage class on upload; move objects with a lifecycle rule");
             }
             (_, Some("mode" | "type" | "algorithm")) => {}
             (_, Some(name)) => _ = digests::algorithm(name)?,
@@ -181,7 +190,7 @@ mod tests {
                 format!("{ALGORITHM}Credential=k/d/r/s3/aws4_request, SignedHeaders={signed},Signature=0");
             let lines = [("authorization", authorization.as_str()), ("x-amz-copy-source", "b/k")];
             let headers = lines.map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()));
-            check(&Method::PUT, &headers.into_iter().collect(), &Query::parse(""), "r").is_ok()
+            check(&mut headers.into_iter().collect(), &Query::parse(""), "r").is_ok()
         };
         assert!(passes("host;x-amz-copy-source"));
         for signed in [

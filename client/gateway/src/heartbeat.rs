@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use wmall_client_store::Client;
 use wmall_proto::ErrorCode;
-use wmall_proto::health::{GatewayReport, Validity};
+use wmall_proto::health::{GatewayReport, Traffic, Validity};
 use wmall_runtime::clock::now_ms;
 use wmall_runtime::tls::Tls;
 use wmall_runtime::{Readiness, supervisor};
@@ -17,8 +17,8 @@ use wmall_transport::Identity;
 use crate::context::Gateway;
 
 const INTERVAL: Duration = Duration::from_secs(2);
-/// How long a failed request is reported.
-const FAILURE_WINDOW: Duration = Duration::from_secs(60);
+/// How long a request counts in the reports.
+const WINDOW: Duration = Duration::from_secs(60);
 
 pub(crate) struct Heartbeat {
     pub(crate) store: Client,
@@ -42,14 +42,15 @@ fn validity_of(certificate: &[u8]) -> Option<Validity> {
 impl Heartbeat {
     /// Runs until it is dropped. Also keeps the cluster map, the clock and the revocations current.
     pub(crate) async fn run(mut self) {
-        let mut totals = VecDeque::from([(Instant::now(), 0)]);
+        let mut totals = VecDeque::from([(Instant::now(), Traffic::default())]);
         loop {
-            let total = self.gateway.observer.failed();
-            totals.retain(|(at, _)| at.elapsed() < FAILURE_WINDOW);
+            let total = self.gateway.observer.since(Traffic::default());
+            totals.retain(|(at, _)| at.elapsed() < WINDOW);
             totals.push_back((Instant::now(), total));
+            let traffic = self.gateway.observer.since(totals[0].1);
             let identity = Identity::load(&self.identity_dir).map(|identity| identity.peer().clone());
             let report = GatewayReport {
-                failed: total - totals[0].1,
+                failed: traffic.failed,
                 identity: identity.map(|peer| validity(peer.issued_ms, peer.expires_ms)).unwrap_or_default(),
                 https: self.tls.as_mut().and_then(|tls| {
                     if tls.has_invalid_files() {
@@ -59,8 +60,11 @@ impl Heartbeat {
                     }
                 }),
             };
-            let (mapped, reported) =
-                tokio::join!(self.store.current_topology(), self.store.report_gateway(Some(report)));
+            let (mapped, reported, _) = tokio::join!(
+                self.store.current_topology(),
+                self.store.report_gateway(Some(report)),
+                self.store.report_traffic(traffic)
+            );
             let error = mapped.and(reported).err();
             self.gateway
                 .is_rejected

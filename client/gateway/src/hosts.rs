@@ -68,7 +68,7 @@ impl Hosts {
         Ok(())
     }
 
-    fn bucket(&self, host: &str) -> Option<String> {
+    pub(crate) fn bucket(&self, host: &str) -> Option<String> {
         let host = host.split(':').next()?.to_lowercase();
         Some(host.strip_suffix(self.domain.as_deref()?)?.strip_suffix('.')?.into())
     }

@@ -1,44 +1,188 @@
 //! The memory budget that all transfers share.
+//!
+//! A caller may hold a multiple of what remains free. One busy caller therefore gets most of the budget, several get equal
+//! shares, and some always remains for a newcomer. Anonymous callers also count as one caller together.
 
-use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use s3s::{S3Result, s3_error};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::Notify;
 
 /// How long a request waits for memory before it gets `SlowDown`.
 pub(crate) const WAIT: Duration = Duration::from_secs(10);
+/// The same for a transfer that has begun.
+pub(crate) const RESUME_WAIT: Duration = Duration::from_secs(50);
+/// Leases up to this size pass the caller's waiting transfers.
+const SMALL_BYTES: u64 = 2 << 20;
 
-/// A part of the budget, which is returned on drop.
-pub(crate) type Lease = OwnedSemaphorePermit;
+#[derive(Default)]
+struct Used {
+    all: u64,
+    anonymous: u64,
+}
 
-#[derive(Clone)]
 pub(crate) struct Memory {
-    free: Arc<Semaphore>,
     total: u64,
+    used: Mutex<Used>,
+    freed: Notify,
 }
 
 impl Memory {
-    pub(crate) fn new(total: u64) -> Self {
-        Self { free: Arc::new(Semaphore::new((total as usize).min(Semaphore::MAX_PERMITS))), total }
+    pub(crate) fn new(total: u64) -> Arc<Self> {
+        Arc::new(Self { total, used: Mutex::default(), freed: Notify::new() })
+    }
+
+    fn used(&self) -> MutexGuard<'_, Used> {
+        self.used.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn free(&self) -> u64 {
-        self.free.available_permits() as u64
+        self.total - self.used().all
     }
 
-    /// Waits for `bytes`. Callers are served in order.
-    pub(crate) async fn take(&self, bytes: u64, wait: Duration) -> S3Result<Lease> {
-        let taking = self.free.clone().acquire_many_owned(u32::try_from(bytes).unwrap_or(u32::MAX));
-        let taken = tokio::time::timeout(wait, taking).await.ok().and_then(Result::ok);
-        taken.ok_or_else(|| {
-            s3_error!(SlowDown, "the gateway has too many transfers in progress; try again later")
-        })
+    pub(crate) fn share(self: &Arc<Self>, is_anonymous: bool) -> Arc<Share> {
+        Arc::new(Share { memory: self.clone(), is_anonymous, held: 0.into(), queue: Default::default() })
+    }
+}
+
+/// One caller's use of the budget.
+pub(crate) struct Share {
+    memory: Arc<Memory>,
+    is_anonymous: bool,
+    /// Changed only under the lock of `memory`.
+    held: AtomicU64,
+    /// Held by the caller's first waiting request.
+    queue: tokio::sync::Mutex<()>,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Need {
+    /// The request can do without. Spare leases leave most of a share to the requests that wait.
+    Spare,
+    Required,
+}
+
+impl Share {
+    fn try_add(&self, bytes: u64, need: Need) -> bool {
+        let mut used = self.memory.used();
+        let Some(left) = (self.memory.total - used.all).checked_sub(bytes) else { return false };
+        let most = left.saturating_mul(if bytes <= SMALL_BYTES { 7 } else { 3 });
+        let held = self.held.load(Relaxed) + bytes;
+        let of_group = if self.is_anonymous { used.anonymous + bytes } else { held };
+        let fits = match need {
+            Need::Spare => of_group <= left / 2 && left >= self.memory.total / 8,
+            // An address gets at most half of what the others have left.
+            Need::Required if self.is_anonymous => of_group + 4 * held <= most,
+            Need::Required => held <= most,
+        };
+        if fits {
+            self.held.store(held, Relaxed);
+            used.all += bytes;
+            used.anonymous += if self.is_anonymous { bytes } else { 0 };
+        }
+        fits
     }
 
-    /// Takes `bytes` for reading ahead, but only while most of the budget is free. A slow client then holds little
-    /// of what other requests need.
-    pub(crate) fn spare(&self, bytes: u32) -> Option<Lease> {
-        (self.free() > self.total / 4 * 3).then(|| self.free.clone().try_acquire_many_owned(bytes).ok())?
+    /// Waits for `bytes`. A caller's large leases are served in order.
+    pub(crate) async fn take(self: &Arc<Self>, bytes: u64, wait: Duration) -> S3Result<Lease> {
+        let taking = async {
+            let _first = self.queue.lock().await;
+            loop {
+                let freed = self.memory.freed.notified();
+                if self.try_add(bytes, Need::Required) {
+                    break;
+                }
+                freed.await;
+            }
+        };
+        let is_taken = bytes == 0 || bytes <= SMALL_BYTES && self.try_add(bytes, Need::Required);
+        if !is_taken && tokio::time::timeout(wait, taking).await.is_err() {
+            return Err(s3_error!(
+                SlowDown,
+                "the caller's transfers use its whole share of the gateway's memory; try again later"
+            ));
+        }
+        Ok(Lease { share: self.clone(), bytes })
+    }
+
+    /// Takes `bytes` only while the caller uses little of its share.
+    pub(crate) fn spare(self: &Arc<Self>, bytes: u64) -> Option<Lease> {
+        self.try_add(bytes, Need::Spare).then(|| Lease { share: self.clone(), bytes })
+    }
+}
+
+/// A part of the budget, which is returned on drop.
+pub(crate) struct Lease {
+    share: Arc<Share>,
+    bytes: u64,
+}
+
+impl Lease {
+    /// Changes the size, and returns whether it could. The lease grows only by [spare](Share::spare) memory.
+    pub(crate) fn resize(&mut self, bytes: u64) -> bool {
+        let Share { memory, is_anonymous, held, .. } = &*self.share;
+        if bytes > self.bytes && !self.share.try_add(bytes - self.bytes, Need::Spare) {
+            return false;
+        }
+        let freed = self.bytes.saturating_sub(bytes);
+        if freed > 0 {
+            let mut used = memory.used();
+            held.fetch_sub(freed, Relaxed);
+            used.all -= freed;
+            used.anonymous -= if *is_anonymous { freed } else { 0 };
+            drop(used);
+            memory.freed.notify_waiters();
+        }
+        self.bytes = bytes;
+        true
+    }
+}
+
+impl Drop for Lease {
+    fn drop(&mut self) {
+        self.resize(0);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const CHUNK: u64 = 4 << 20;
+
+    async fn exhaust(share: &Arc<Share>) -> Vec<Lease> {
+        let mut leases = Vec::new();
+        while let Ok(lease) = share.take(CHUNK, Duration::from_millis(5)).await {
+            leases.push(lease);
+        }
+        leases
+    }
+
+    #[tokio::test]
+    async fn a_busy_key_leaves_memory_for_other_keys_and_for_its_own_small_requests() {
+        let memory = Memory::new(1 << 30);
+        let busy = memory.share(false);
+        let mut leases = exhaust(&busy).await;
+        assert_eq!(leases.len(), 192);
+        assert!(busy.spare(1).is_none());
+        busy.take(SMALL_BYTES, Duration::ZERO).await.unwrap();
+        assert_eq!(exhaust(&memory.share(false)).await.len(), 48);
+        let (waited, ()) = tokio::join!(busy.take(CHUNK, WAIT), async { leases.clear() });
+        drop(waited.unwrap());
+        assert_eq!(memory.free(), 1 << 30);
+    }
+
+    #[tokio::test]
+    async fn any_number_of_anonymous_addresses_leaves_a_quarter() {
+        let memory = Memory::new(1 << 30);
+        let mut leases = Vec::new();
+        for _ in 0..20 {
+            leases.push(exhaust(&memory.share(true)).await);
+        }
+        assert_eq!([0, 1, 2].map(|at| leases[at].len()), [96, 48, 24]);
+        assert!(memory.free() >= 1 << 28);
     }
 }

@@ -14,7 +14,7 @@ use wmall_runtime::tls::Tls;
 use wmall_runtime::{Ops, Readiness, Running, Shutdown, listeners, supervisor};
 use wmall_transport::Identity;
 
-use crate::config::Config;
+use crate::config::{Config, ConfigFile};
 use crate::context::Gateway;
 use crate::front::Front;
 use crate::heartbeat::Heartbeat;
@@ -53,8 +53,13 @@ pub fn check(config: &Config) -> Result<(), RunError> {
 
 /// Runs a gateway until shutdown is requested and its requests have finished.
 pub fn run(config: Config, shutdown: Shutdown) -> Running<RunError> {
+    run_file(config.into(), shutdown)
+}
+
+/// Like [`run`], with all settings.
+pub fn run_file(config: ConfigFile, shutdown: Shutdown) -> Running<RunError> {
     Box::pin(async move {
-        check(&config)?;
+        check(&config.clone().into())?;
         let file_limit = wmall_runtime::files::raise_limit();
         let client = ClientConfig {
             timeout_ms: CLUSTER_TIMEOUT_MS,
@@ -64,8 +69,14 @@ pub fn run(config: Config, shutdown: Shutdown) -> Running<RunError> {
         let listener = TcpListener::bind(config.listen)
             .await
             .map_err(|e| format!("cannot listen on {}: {e}", config.listen))?;
-        let gateway =
-            Arc::new(Gateway::new(store.clone(), &config, Observer::new(&metrics, config.access_log)?));
+        // Leave file descriptors for everything else.
+        let connections = (file_limit as usize * 3 / 4).min(server::MAX_CONNECTIONS);
+        let gateway = Arc::new(Gateway::new(
+            store.clone(),
+            &config,
+            Observer::new(&metrics, config.access_log)?,
+            connections,
+        ));
         let (report, readiness) =
             watch::channel(Readiness::NotReady("the cluster has not responded yet".into()));
         let ops = GatewayOps {
@@ -90,8 +101,6 @@ pub fn run(config: Config, shutdown: Shutdown) -> Running<RunError> {
         let heartbeat = AbortOnDropHandle::new(tokio::spawn(heartbeat.run()));
         tracing::info!(name = %config.name, listen = %config.listen, "gateway up");
         supervisor::ready();
-        // Leave file descriptors for everything else.
-        let connections = (file_limit as usize * 3 / 4).min(server::MAX_CONNECTIONS);
         let limits = (connections, Duration::from_millis(config.drain_ms));
         server::serve(listener, tls()?, Front::new(gateway), limits, shutdown).await;
         drop(heartbeat);
@@ -119,7 +128,7 @@ impl Ops for GatewayOps {
     }
 
     fn refresh(&self) -> Option<&Metrics> {
-        set(&self.free, self.gateway.memory.free());
+        set(&self.free, self.gateway.callers.memory.free());
         self.certificate.set(self.client.certificate_left().unwrap_or_default().as_secs_f64());
         None
     }

@@ -8,12 +8,13 @@ use s3s::S3Result;
 use wmall_client_store::{Client, SealKeys};
 use wmall_manifest::Manifest;
 use wmall_proto::attributes::Attributes;
-use wmall_proto::file::ObjectRecord;
-use wmall_proto::rpc::batch::ResolvedObject;
+use wmall_proto::file::{FilePage, ObjectRecord};
+use wmall_proto::versions::VersionInfo;
 use wmall_proto::{ChunkId, FileId, PoolId};
 
+use crate::content::SourceFile;
 use crate::error::IntoS3;
-use crate::memory::{self, Memory};
+use crate::memory::{self, Share};
 
 /// Size of the cache in bytes. It holds the manifests of 8 TiB in chunks of 4 MiB.
 const CACHE_BYTES: u64 = 64 << 20;
@@ -29,6 +30,13 @@ pub(crate) struct Object {
     pub(crate) pool: PoolId,
     /// Set in a sealed bucket.
     pub(crate) keys: Option<SealKeys>,
+    pub(crate) info: VersionInfo,
+}
+
+impl Object {
+    pub(crate) fn source(&self) -> SourceFile {
+        SourceFile { file: self.manifest.clone(), pool: self.pool, keys: self.keys.clone() }
+    }
 }
 
 #[derive(Clone)]
@@ -42,35 +50,33 @@ impl Weighter<FileId, Arc<Manifest>> for BySize {
 
 pub(crate) struct Manifests {
     cache: Cache<FileId, Arc<Manifest>, BySize>,
-    memory: Memory,
 }
 
 impl Manifests {
-    pub(crate) fn new(memory: Memory) -> Self {
+    pub(crate) fn new() -> Self {
         // An estimate of one item gives one shard, which can hold a manifest as large as the cache.
-        Self { cache: Cache::with_weighter(1, CACHE_BYTES, BySize), memory }
+        Self { cache: Cache::with_weighter(1, CACHE_BYTES, BySize) }
     }
 
-    /// Adds the verified manifest to an object that `client` has looked up.
+    /// Returns the verified manifest of a file that `client` has looked up.
     pub(crate) async fn complete(
         &self,
         client: &Client,
-        found: ResolvedObject,
-        keys: Option<SealKeys>,
-    ) -> S3Result<Object> {
-        let ResolvedObject { record, pool, file, attributes } = found;
+        memory: &Arc<Share>,
+        file: FilePage,
+        pool: PoolId,
+    ) -> S3Result<Arc<Manifest>> {
+        let id = file.id;
         let count = file.record.chunk_count();
-
         let loading = async {
             // The chunk ids, and the tree that verifies them.
-            let _lease = self.memory.take(3 * count * size_of::<ChunkId>() as u64, memory::WAIT).await?;
+            let _lease = memory.take(3 * count * size_of::<ChunkId>() as u64, memory::WAIT).await?;
             Ok(Arc::new(client.complete_manifest(file, Some(pool)).await.s3()?.0))
         };
-        let manifest: S3Result<_> = if count < MIN_CACHED_CHUNKS {
+        if count < MIN_CACHED_CHUNKS {
             loading.await
         } else {
-            self.cache.get_or_insert_async(&record.file, loading).await
-        };
-        Ok(Object { record, attributes, manifest: manifest?, pool, keys })
+            self.cache.get_or_insert_async(&id, loading).await
+        }
     }
 }

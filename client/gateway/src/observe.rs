@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use prometheus::{HistogramVec, IntCounter, IntCounterVec};
 use serde::Serialize;
+use wmall_proto::health::Traffic;
 use wmall_runtime::metrics::{Metrics, MetricsError};
 
 /// Maximum number of log lines that wait for stdout. Further lines are dropped and counted.
@@ -28,12 +29,17 @@ pub(crate) struct Access {
     pub(crate) bytes: u64,
     pub(crate) took_ms: u64,
     pub(crate) aborted: bool,
+    /// Whether the client left before the end of the response.
+    pub(crate) cancelled: bool,
+    /// Whether the request exceeded a limit of its caller.
+    pub(crate) throttled: bool,
 }
 
 pub(crate) struct Observer {
     responses: IntCounterVec,
     seconds: HistogramVec,
-    sent: IntCounter,
+    pub(crate) sent: IntCounter,
+    pub(crate) received: AtomicU64,
     aborted: IntCounter,
     failed: AtomicU64,
     dropped: IntCounter,
@@ -74,22 +80,32 @@ impl Observer {
                 "Access log lines that stdout did not take in time.",
             )?,
             failed: AtomicU64::new(0),
+            received: AtomicU64::new(0),
             log,
         })
     }
 
-    /// Returns the number of requests so far that failed through no fault of the caller.
-    pub(crate) fn failed(&self) -> u64 {
-        self.failed.load(Relaxed)
+    /// Returns the traffic since the start, less an earlier total.
+    pub(crate) fn since(&self, earlier: Traffic) -> Traffic {
+        Traffic {
+            requests: CLASSES
+                .iter()
+                .map(|class| self.responses.with_label_values(&[class]).get())
+                .sum::<u64>()
+                - earlier.requests,
+            failed: self.failed.load(Relaxed) - earlier.failed,
+            received_bytes: self.received.load(Relaxed) - earlier.received_bytes,
+            sent_bytes: self.sent.get() - earlier.sent_bytes,
+        }
     }
 
     pub(crate) fn record(&self, access: Access, took: Duration) {
         let method = METHODS.into_iter().find(|method| *method == access.method).unwrap_or("other");
         self.responses.with_label_values(&[CLASSES[usize::from(access.status / 100).clamp(2, 5) - 2]]).inc();
         self.seconds.with_label_values(&[method]).observe(took.as_secs_f64());
-        self.sent.inc_by(access.bytes);
+
         self.aborted.inc_by(access.aborted.into());
-        if access.aborted || matches!(access.status, 500 | 503 | 507) {
+        if access.aborted || matches!(access.status, 500 | 503 | 507) && !access.throttled {
             self.failed.fetch_add(1, Relaxed);
         }
         if self.log.as_ref().is_some_and(|log| log.try_send(access).is_err()) {

@@ -18,6 +18,18 @@ pub fn encode_path(path: &str) -> String {
     utf8_percent_encode(path, PATH).to_string()
 }
 
+pub(crate) fn encode_component(text: &str) -> String {
+    utf8_percent_encode(text, COMPONENT).to_string()
+}
+
+/// Signs a message for a credential scope.
+pub(crate) fn signature(secret: &str, scope: &str, message: &str) -> String {
+    let sign = |key: Vec<u8>, part: &str| {
+        hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &key), part.as_bytes()).as_ref().to_vec()
+    };
+    to_hex(&scope.split('/').chain([message]).fold(format!("AWS4{secret}").into_bytes(), sign))
+}
+
 /// An access key with the gateway that it is used at.
 pub struct Signer {
     /// The gateway's URL, such as `https://s3.example.org`.
@@ -49,18 +61,12 @@ impl Signer {
             ("X-Amz-Expires", &expires),
             ("X-Amz-SignedHeaders", "host"),
         ];
-        let pair = |(name, value): &(&str, &str)| format!("{name}={}", utf8_percent_encode(value, COMPONENT));
+        let pair = |(name, value): &(&str, &str)| format!("{name}={}", encode_component(value));
         let (path, query) = (encode_path(path), query.iter().map(pair).collect::<Vec<_>>().join("&"));
         let request = format!("GET\n/{path}\n{query}\nhost:{host}\n\nhost\nUNSIGNED-PAYLOAD");
         let hash = to_hex(digest::digest(&digest::SHA256, request.as_bytes()).as_ref());
         let message = format!("AWS4-HMAC-SHA256\n{date}\n{scope}\n{hash}");
-        let sign = |key: Vec<u8>, part: &str| {
-            hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &key), part.as_bytes()).as_ref().to_vec()
-        };
-        let signature = scope
-            .split('/')
-            .chain([message.as_str()])
-            .fold(format!("AWS4{}", self.secret).into_bytes(), sign);
-        format!("{endpoint}/{path}?{query}&X-Amz-Signature={}", to_hex(&signature))
+        let signature = signature(&self.secret, &scope, &message);
+        format!("{endpoint}/{path}?{query}&X-Amz-Signature={signature}")
     }
 }

@@ -12,16 +12,19 @@ use wmall_proto::file::ObjectRecord;
 use crate::attributes::{CONTENT_HEADERS, etag_of, set, time};
 use crate::conditions::{Outcome, Validators, header};
 use crate::content::Budget;
-use crate::context::{Call, bucket_name, place};
-use crate::error::IntoS3;
-use crate::guard::Query;
+use crate::context::{Call, bucket_name, version_ref};
+use crate::error::{IntoS3, with_headers};
 use crate::hosts::CID_BUCKET;
 use crate::objects::Object;
-use crate::{content, digests, index};
+use crate::query::Query;
+use crate::{content, digests, index, parts, properties};
 
-/// Parameters that select another S3 operation on an object.
-const OTHER_OPERATIONS: [&str; 7] =
-    ["acl", "attributes", "legal-hold", "retention", "tagging", "torrent", "uploadId"];
+/// Returns whether a request for an object is about something other than its content.
+pub(crate) fn is_about_metadata(query: &Query) -> bool {
+    ["acl", "attributes", "legal-hold", "retention", "tagging", "torrent"]
+        .iter()
+        .any(|name| query.get(name).is_some())
+}
 
 /// Marks a request that this module serves.
 #[derive(Clone)]
@@ -35,7 +38,7 @@ pub(crate) struct Read {
 impl Read {
     pub(crate) fn of(bucket: String, key: String, query: Query, is_signed: bool) -> Option<Self> {
         let is_index = !is_signed && query.0.is_empty() && (key.is_empty() || key.ends_with('/'));
-        let is_object = !key.is_empty() && OTHER_OPERATIONS.iter().all(|name| query.get(name).is_none());
+        let is_object = !key.is_empty() && !is_about_metadata(&query) && query.get("uploadId").is_none();
         (is_index || is_object).then_some(Self { bucket, key, query, is_index })
     }
 }
@@ -52,7 +55,7 @@ impl S3Route for Reads {
         let call = Call::of(&request.extensions)?;
         call.sign_in(request.credentials.as_ref()).await?;
         // Browsers and proxies add parameters and headers of their own to plain HTTP.
-        if request.credentials.is_none() {
+        if call.session.get().is_none() {
             return Ok(());
         }
         call.check_understood("GetObject", &request.uri, &request.headers).await
@@ -63,11 +66,11 @@ impl S3Route for Reads {
         let (call, read) =
             (Call::of(&extensions)?, extensions.remove::<Read>().ok_or_else(|| s3_error!(InternalError))?);
         if read.is_index {
-            return index::index(call, bucket_name(&read.bucket)?, read.key).await;
+            return Box::pin(index::index(call, bucket_name(&read.bucket)?, read.key)).await;
         }
         let object = look_up(&call, &read).await?;
         let mut response = match (read.query.get("manifest"), read.query.get("proof")) {
-            (None, None) => download(&call, &read.query, (&method, &headers), object.clone()).await?,
+            (None, None) => download(&call, &read.query, (&method, &headers), &object).await?,
             (_, chunk) => evidence(&call, &object, chunk).await?,
         };
         set(&mut response.headers, "x-wmall-cid", object.record.file.to_string());
@@ -77,7 +80,12 @@ impl S3Route for Reads {
 
 async fn look_up(call: &Call, read: &Read) -> S3Result<Object> {
     if read.bucket != CID_BUCKET {
-        return call.object(&place(&read.bucket, &read.key)?).await;
+        return call
+            .object(
+                &version_ref(&read.bucket, &read.key, read.query.get("versionId"))?,
+                read.query.get("partNumber").is_some(),
+            )
+            .await;
     }
     if call.session.get().is_none() {
         return Err(s3_error!(AccessDenied, "reading by CID needs an access key"));
@@ -90,6 +98,7 @@ async fn look_up(call: &Call, read: &Read) -> S3Result<Object> {
         manifest: Arc::new(manifest),
         pool,
         keys: None,
+        info: Default::default(),
     })
 }
 
@@ -134,26 +143,52 @@ fn content_headers(call: &Call, query: &Query, object: &Object, with_checksum: b
     Ok(headers)
 }
 
+/// Returns the range of a part, and makes the headers describe it. An object without a layout is its own part 1.
+fn select_part(object: &Object, number: &str, headers: &mut HeaderMap) -> S3Result<std::ops::Range<u64>> {
+    let parts = parts::decode(&object.info.properties.parts, object.record.size);
+    let at = number
+        .parse::<usize>()
+        .ok()
+        .and_then(|number| number.checked_sub(1))
+        .filter(|at| *at < parts.len().max(1));
+    let at =
+        at.ok_or_else(|| s3_error!(InvalidPart, "the object has the parts 1 to {}", parts.len().max(1)))?;
+    let Some(part) = parts.get(at) else { return Ok(0..object.record.size) };
+    set(headers, "x-amz-mp-parts-count", parts.len().to_string());
+    for name in digests::ALGORITHMS.map(|algorithm| format!("{}{algorithm}", digests::PREFIX)) {
+        if let (Some(_), Some(checksum)) = (headers.remove(&name), &part.checksum) {
+            set(headers, &name, checksum);
+        }
+    }
+    Ok(part.range.clone())
+}
+
 async fn download(
     call: &Arc<Call>,
     query: &Query,
     (method, asked): (&Method, &HeaderMap),
-    object: Object,
+    object: &Object,
 ) -> S3Result<S3Response<Body>> {
-    if query.get("partNumber").is_some() {
-        return Err(s3_error!(NotImplemented, "reading by part number is not supported; use a range"));
-    }
-    let (etag, ObjectRecord { size, modified_ms, .. }) =
-        (etag_of(object.attributes.as_ref(), object.record.file), object.record.clone());
+    let etag = etag_of(object.attributes.as_ref(), object.record.file);
+    let ObjectRecord { size, modified_ms, .. } = object.record;
     let validators = Validators { etag: &etag, modified_ms };
-    let (outcome, range) = (validators.evaluate(asked, ""), validators.range(asked, size));
+    let outcome = validators.evaluate(asked, "");
+    let mut range = validators.range(asked, size);
     // A client would compare the checksum with the partial or empty body.
     let with_checksum = outcome == Outcome::Proceed
         && range.is_none()
         && header(asked, "x-amz-checksum-mode") == Some("ENABLED");
     let mut response =
-        S3Response::with_headers(Body::empty(), content_headers(call, query, &object, with_checksum)?);
+        S3Response::with_headers(Body::empty(), content_headers(call, query, object, with_checksum)?);
     let headers = &mut response.headers;
+    match query.get("partNumber") {
+        Some(_) if range.is_some() => {
+            return Err(s3_error!(InvalidRequest, "a request cannot have both a range and a part number"));
+        }
+        Some(number) => range = Some(select_part(object, number, headers)?).filter(|_| size > 0),
+        None => {}
+    }
+    properties::add_info(headers, &object.info);
     set(headers, "etag", format!("\"{etag}\""));
     set(headers, "last-modified", httpdate::fmt_http_date(time(modified_ms)));
     set(headers, "accept-ranges", "bytes");
@@ -163,12 +198,10 @@ async fn download(
             return Ok(S3Response { status: Some(StatusCode::NOT_MODIFIED), ..response });
         }
         (Outcome::Proceed, Some(range)) if range.is_empty() => {
-            let (mut error, mut headers) =
-                (s3_error!(InvalidRange, "the object has {size} bytes"), HeaderMap::new());
-            set(&mut headers, "content-range", format!("bytes */{size}"));
-            set(&mut headers, "content-type", "application/xml");
-            error.set_headers(headers);
-            return Err(error);
+            return Err(with_headers(
+                s3_error!(InvalidRange, "the object has {size} bytes"),
+                &[("content-range", &format!("bytes */{size}"))],
+            ));
         }
         (Outcome::Proceed, Some(range)) => {
             set(headers, "content-range", format!("bytes {}-{}/{size}", range.start, range.end - 1));
@@ -179,13 +212,7 @@ async fn download(
     let range = range.unwrap_or(0..size);
     set(&mut response.headers, "content-length", (range.end - range.start).to_string());
     if method == Method::GET {
-        let mut parts = call.gateway.content.stream(
-            call.client(),
-            (object.manifest, object.keys),
-            object.pool,
-            range,
-            Budget::Shared,
-        );
+        let mut parts = call.stream(object.source(), range, Budget::Shared)?;
         // Read the first part before responding, so that unreadable data gets a status code.
         let first = parts.next().await.transpose()?;
         response.output = content::body(stream::iter(first.map(Ok)).chain(parts));

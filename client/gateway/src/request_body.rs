@@ -1,6 +1,7 @@
 //! Reads a request body: bounds its pace and its framing, and verifies the digests of XML.
 
 use std::collections::VecDeque;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -36,6 +37,8 @@ pub(crate) enum Content {
     Xml,
     /// The XML of a completion, whose checksum headers describe the object.
     Completion,
+    /// Like `Xml`, with no other elements than these. `s3s` would skip a setting that it does not know.
+    Only(&'static str),
 }
 
 /// The checks of an XML body. `s3s` ignores the digests, and reports a wrong SHA-256 as an internal error.
@@ -43,6 +46,8 @@ struct XmlChecks {
     digests: Digests,
     sha256: digest::Context,
     expected_sha256: Option<[u8; 32]>,
+    /// The allowed elements, and the body so far.
+    only: Option<(&'static str, Vec<u8>)>,
 }
 
 impl XmlChecks {
@@ -55,12 +60,26 @@ impl XmlChecks {
             _ => Digests::new(headers, None)?,
         };
         let expected_sha256 = header(headers, "x-amz-content-sha256").and_then(parse_hex);
-        Ok(Self { digests, sha256: digest::Context::new(&digest::SHA256), expected_sha256 })
+        let only = if let Content::Only(names) = content { Some((*names, Vec::new())) } else { None };
+        Ok(Self { only, digests, sha256: digest::Context::new(&digest::SHA256), expected_sha256 })
     }
 
     fn finish(self) -> S3Result {
         if self.expected_sha256.is_some_and(|expected| expected != self.sha256.finish().as_ref()) {
             return Err(sha256_mismatch());
+        }
+        if let Some((allowed, text)) = &self.only {
+            let text = String::from_utf8_lossy(text);
+            let mut names =
+                text.split('<').skip(1).filter_map(|tag| tag.split(|c: char| !c.is_alphanumeric()).next());
+            if let Some(name) = names.find(|name| !name.is_empty() && !crate::accepted::has(allowed, name)) {
+                let message = format!("the element {name:.64} is not supported in this request");
+                return Err(crate::error::custom(
+                    "UnsupportedArgument",
+                    http::StatusCode::BAD_REQUEST,
+                    message,
+                ));
+            }
         }
         self.digests.finish(&HeaderMap::new()).map(drop)
     }
@@ -77,6 +96,9 @@ struct Reader {
     pace: (usize, Duration),
     /// Whether the client is sending. With `Expect: 100-continue` it waits until the body is first read.
     is_sending: bool,
+    call: Arc<Call>,
+    /// Memory that is reserved for a signed chunk.
+    reserved: u64,
 }
 
 impl Reader {
@@ -98,6 +120,7 @@ impl Reader {
             self.body = None;
         }
         let bytes = next.unwrap_or_default();
+        self.call.gateway.observer.received.fetch_add(bytes.len() as u64, Relaxed);
         let received = self.pace.0 + bytes.len();
         self.pace = if received >= PACE_BYTES {
             (0, Duration::ZERO)
@@ -107,11 +130,17 @@ impl Reader {
         if let Some(xml) = &mut self.xml {
             xml.digests.update(&bytes);
             xml.sha256.update(&bytes);
+            xml.only.iter_mut().for_each(|(_, text)| text.extend_from_slice(&bytes));
         }
         self.xml.take_if(|_| self.body.is_none()).map(XmlChecks::finish).transpose()?;
         match &mut self.framing {
             Some(framing) => framing.feed(bytes, &mut self.ready)?,
             None => self.ready.extend((!bytes.is_empty()).then_some(bytes)),
+        }
+        let needed = self.framing.as_ref().map_or(0, Framing::buffer_bytes).next_multiple_of(64 << 10);
+        if needed > self.reserved {
+            self.call.reserve(needed - self.reserved).await?;
+            self.reserved = needed;
         }
         Ok(())
     }
@@ -143,16 +172,18 @@ pub(crate) fn bounded(
         body: Some(body),
         framing: Framing::of(headers),
         xml: None,
+        call,
+        reserved: 0,
         ready: VecDeque::new(),
         pace: (0, Duration::ZERO),
         is_sending: !headers.contains_key("expect"),
     };
     reader.xml = is_xml.then(|| XmlChecks::new(headers, content)).transpose()?;
-    let parts = stream::try_unfold((reader, call), |(mut reader, call)| async move {
+    let parts = stream::try_unfold(reader, |mut reader| async move {
         match reader.next().await {
-            Ok(bytes) => Ok(bytes.map(|bytes| (bytes, (reader, call)))),
+            Ok(bytes) => Ok(bytes.map(|bytes| (bytes, reader))),
             Err(error) => {
-                *call.body_error.lock().unwrap_or_else(PoisonError::into_inner) = Some(error);
+                *reader.call.body_error.lock().unwrap_or_else(PoisonError::into_inner) = Some(error);
                 Err(std::io::Error::other("the body was rejected"))
             }
         }

@@ -56,6 +56,10 @@ impl Place {
         keys.open_attributes(attributes, subject)
     }
 
+    pub(crate) fn open_etag(&self, etag: String) -> Option<String> {
+        Some(self.open(Attributes { etag, headers: Vec::new() }, None).ok()?.etag)
+    }
+
     /// Returns whether a stored ETag was sealed with a key that this client lacks, as just after a rotation.
     pub(crate) fn lacks_key_of(&self, etag: &str) -> bool {
         let attributes = || Attributes { etag: etag.into(), headers: Vec::new() };

@@ -168,10 +168,7 @@ impl Client {
                 let place = self.inner.place_for(&bucket, &etags).await?;
                 for (entry, etag) in &mut entries {
                     place.correct_entry(entry);
-                    let opened = etag
-                        .take()
-                        .and_then(|etag| place.open(Attributes { etag, headers: Vec::new() }, None).ok());
-                    *etag = opened.map(|opened| opened.etag);
+                    *etag = etag.take().and_then(|etag| place.open_etag(etag));
                 }
                 Ok((entries, more))
             }
@@ -254,12 +251,26 @@ impl Client {
         file: &Manifest,
         number: usize,
     ) -> Result<Bytes, ClientError> {
-        let (chunk, length) = (Origin::chunk(file, number), file.chunk_length(number));
-        let parts = match length as usize <= MAX_PIECE_BYTES {
+        Ok(self.read_chunk_parts(pool, file, number).await?.concat().into())
+    }
+
+    /// Like [`Client::read_chunk`], but returns the buffers in which the chunk arrived.
+    ///
+    /// # Panics
+    ///
+    /// If the file has no chunk with this number.
+    pub async fn read_chunk_parts(
+        &self,
+        pool: PoolId,
+        file: &Manifest,
+        number: usize,
+    ) -> Result<Vec<Bytes>, ClientError> {
+        let chunk = Origin::chunk(file, number);
+        let length = file.chunk_length(number);
+        Ok(match length as usize <= MAX_PIECE_BYTES {
             true => self.inner.fetch_small(pool, chunk, length).await?,
-            false => self.inner.fetch_chunk(pool, chunk, length).await?,
-        };
-        Ok(parts.concat().into())
+            false => Box::pin(self.inner.fetch_chunk(pool, chunk, length)).await?,
+        })
     }
 
     /// Reads and verifies one 64 KiB leaf of a chunk. Makes a single attempt, and only in a replicated pool; after

@@ -119,7 +119,13 @@ impl Grants {
         let is_lookup = match request {
             Request::Metadata(MetadataRequest::Resolve(names)) => !names.is_empty(),
             Request::Metadata(MetadataRequest::Read { query, .. }) => {
-                matches!(query, Query::File { first: 0, .. } | Query::Object { .. } | Query::Described(..))
+                matches!(
+                    query,
+                    Query::File { first: 0, .. }
+                        | Query::Object { .. }
+                        | Query::Described(..)
+                        | Query::Inspect { .. }
+                )
             }
             _ => false,
         };

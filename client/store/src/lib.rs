@@ -33,6 +33,7 @@ mod sealed_objects;
 mod store;
 mod upkeep;
 mod verify;
+mod versions;
 mod window;
 
 pub use config::ClientConfig;

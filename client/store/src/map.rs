@@ -23,6 +23,8 @@ struct TopologyView {
     time: Option<(u64, Instant)>,
     /// Whether the next reading has been requested in the background.
     is_time_requested: bool,
+    /// The cluster's feature level in the last status, and when that was received.
+    level: Option<(u32, Instant)>,
 }
 
 /// A node or disk to try last.
@@ -46,12 +48,24 @@ impl TopologyCache {
             avoided,
             latency,
             time: None,
+            level: None,
             is_time_requested: false,
         }))
     }
 
     fn lock(&self) -> MutexGuard<'_, TopologyView> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns whether the cluster has reached a feature level, or `None` if it has to be asked.
+    pub(crate) fn has_level(&self, wanted: u32) -> Option<bool> {
+        const RECHECK: Duration = Duration::from_secs(5);
+        let (level, at) = self.lock().level?;
+        (level >= wanted || level > 0 && at.elapsed() < RECHECK).then_some(level >= wanted)
+    }
+
+    pub(crate) fn set_level(&self, level: u32) {
+        self.lock().level = Some((level, Instant::now()));
     }
 
     pub(crate) fn topology(&self) -> Arc<Topology> {

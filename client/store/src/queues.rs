@@ -9,6 +9,7 @@ use wmall_proto::rpc::batch::{
     MAX_DATA_BYTES, MAX_DATA_ITEMS, MAX_METADATA_ITEMS, ResolvedObject, Write, Written,
 };
 use wmall_proto::rpc::{Ack, PutOutcome};
+use wmall_proto::versions::{FoundVersion, VersionRef};
 use wmall_proto::{BucketName, ChunkId, ObjectName, PoolId, RpcError, UploadId};
 use wmall_transport::progress::Progress;
 
@@ -64,6 +65,7 @@ pub(crate) struct Queues {
     pub(crate) reads: Arc<Combiner<SmallRead, Bytes>>,
     pub(crate) writes: Arc<Combiner<Write, Attempt>>,
     pub(crate) names: Arc<Combiner<Name, Resolved>>,
+    pub(crate) versions: Arc<Combiner<VersionRef, Result<FoundVersion, RpcError>>>,
     /// Progress of the batches in flight.
     pub(crate) progress: Progress,
     /// Held while the cluster is asked whether it accepts batches.
@@ -80,6 +82,7 @@ impl Queues {
             reads: Combiner::new(data),
             writes: Combiner::new(metadata),
             names: Combiner::new(metadata),
+            versions: Combiner::new(metadata),
             progress: Progress::default(),
             probing: tokio::sync::Mutex::default(),
             accepted: Mutex::default(),
@@ -93,9 +96,15 @@ impl Queues {
     }
 
     /// Announces the calls that follow a batch of lookups: reads of the `small` files, and then the next lookups.
-    pub(crate) fn expect_after_names(&self, names: usize, small: usize, took: Duration) {
+    pub(crate) fn expect_after_names<I: Send + 'static, O: Send + 'static>(
+        &self,
+        queue: &Combiner<I, O>,
+        names: usize,
+        small: usize,
+        took: Duration,
+    ) {
         self.reads.expect(small, NEXT_STAGE_WITHIN);
-        self.names.expect(names, took * RETURN_WITHIN_BATCHES);
+        queue.expect(names, took * RETURN_WITHIN_BATCHES);
     }
 
     /// Returns whether the cluster accepts batches, or `None` if it has to be asked.

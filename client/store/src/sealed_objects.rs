@@ -5,6 +5,7 @@ use std::sync::Arc;
 use wmall_proto::attributes::{Attributes, Purpose};
 use wmall_proto::rpc::Condition;
 use wmall_proto::rpc::batch::ResolvedObject;
+use wmall_proto::versions::{FoundVersion, Properties, VersionRef, Versioning};
 use wmall_proto::{BucketName, FileId, ObjectName, RpcError};
 
 use crate::bucket_cache::Place;
@@ -44,11 +45,21 @@ impl ClientInner {
         // Look both up at once. Only the first lookup in a sealed bucket has to be repeated.
         let with_attributes = with_attributes || self.acting_for.is_some() || self.buckets.was_sealed(bucket);
         let resolving = async { Ok(self.resolve(bucket, name, with_attributes).await) };
-        let (mut place, found) = tokio::try_join!(self.place(bucket), resolving)?;
-        let mut found = match place.sealed.is_some() && !with_attributes {
+        let (place, found) = tokio::try_join!(self.place(bucket), resolving)?;
+        let found = match place.sealed.is_some() && !with_attributes {
             true => Box::pin(self.resolve(bucket, name, true)).await?,
             false => found?,
         };
+        self.unseal(place, bucket, name, found).await
+    }
+
+    pub(crate) async fn unseal(
+        self: &Arc<Self>,
+        mut place: Place,
+        bucket: &BucketName,
+        name: &ObjectName,
+        mut found: ResolvedObject,
+    ) -> Result<(ResolvedObject, ObjectKeys), RpcError> {
         if found.record.file != found.file.id {
             return Err(unexpected());
         }
@@ -121,10 +132,19 @@ impl Client {
             chunk_size: Some(download.manifest().chunk_size()),
             ..PutOptions::default()
         };
+        let is_locking = matches!(self.versioning(bucket.clone()).await?, Versioning::Locking(_));
+        let mut properties = match self.version(&VersionRef::latest(bucket, name), true).await? {
+            FoundVersion::Object(_, info) => info.properties,
+            FoundVersion::Marker(_) => Properties::default(),
+        };
+        properties
+            .lock
+            .retention
+            .take_if(|retention| !retention.binds(self.inner.map.now_ms(), false) || !is_locking);
         let mut writer = self.writer(options).await?;
         while let Some(bytes) = download.next().await? {
             writer.write(&bytes).await?;
         }
-        writer.finish(Purpose::Object, attributes).await.map(drop)
+        writer.finish_version(Purpose::Object, attributes, properties).await.map(drop)
     }
 }

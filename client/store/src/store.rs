@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use tokio_util::task::AbortOnDropHandle;
 use wmall_proto::access_key::KeyId;
 use wmall_proto::clock::LONGEST_RETRY_MS;
+use wmall_proto::release::VERSIONS;
 use wmall_proto::rpc::{MetadataRequest, Query, QueryReply, Request, Response, TopologyReply};
 use wmall_proto::{ErrorCode, Pool, PoolId, PoolName, RequestId, Role, RpcError, Scheme, Topology};
 use wmall_transport::{Endpoint, Identity, Members, Refused, RenewBy, Renewal};
@@ -317,6 +318,9 @@ impl ClientInner {
         let continued = self.waiting().filter(|_| map_at.is_some()).map(|wait| Wait { map_at, ..wait });
         drop(ends_wait);
         *self.waiting() = continued;
+        if let Ok(Response::Status(status)) = &answer {
+            self.map.set_level(status.feature_level);
+        }
         self.grants.receive(answer?)
     }
 
@@ -390,6 +394,14 @@ impl ClientInner {
             Response::Read(reply) => Ok(reply),
             _ => Err(unexpected()),
         }
+    }
+
+    pub(crate) async fn supports_versions(&self) -> Result<bool, RpcError> {
+        if self.map.has_level(VERSIONS).is_none() {
+            Box::pin(self.ask(MetadataRequest::Status)).await?;
+        }
+        // A new cluster has no level yet, and will get the newest.
+        Ok(self.map.has_level(VERSIONS).unwrap_or(true))
     }
 
     /// Fetches the cluster map if none is cached.
@@ -521,6 +533,11 @@ fn choose_pool(
     }
 }
 
+pub(crate) fn needs_versions() -> RpcError {
+    RpcError::new(ErrorCode::Unsupported, format!("this needs feature level {VERSIONS}"))
+        .hint("upgrade every process to the new release, then run `wmall upgrade finalize`")
+}
+
 pub(crate) fn unexpected() -> RpcError {
     RpcError::internal("the response type does not match the request")
 }
@@ -530,6 +547,7 @@ fn renumber(request: &mut Request, id: RequestId) {
     if let Request::Metadata(
         MetadataRequest::Commit { request, .. }
         | MetadataRequest::Store { request, .. }
+        | MetadataRequest::StoreVersion { request, .. }
         | MetadataRequest::Name { request, .. }
         | MetadataRequest::Administer { request, .. },
     ) = request

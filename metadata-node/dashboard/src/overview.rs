@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use askama::Template;
 use wmall_proto::event::Event;
 use wmall_proto::grade::Grade;
+use wmall_proto::health::GatewayTraffic;
 use wmall_proto::health::{Finding, Severity, chain_halt, health_with};
 use wmall_proto::job::JobView;
 use wmall_proto::status::{ClusterStatus, MemberStatus, NodeStatus};
@@ -93,6 +94,7 @@ struct Sections {
     findings: Vec<FindingRow>,
     zones: Vec<Zone>,
     members: Vec<MemberRow>,
+    gateways: Vec<[String; 6]>,
     chain: Option<ChainSection>,
     jobs: Vec<JobRow>,
     events: Vec<(String, String)>,
@@ -119,11 +121,25 @@ pub(crate) fn icon(grade: Grade) -> &'static str {
 
 /// Renders the whole overview page.
 pub fn overview_page(overview: &Overview<'_>) -> String {
-    render(&Page { title: "Cluster", head: overview.head, sections: overview_sections(overview) })
+    overview_page_with(overview, &[])
+}
+
+/// Like [`overview_page`], with gateways.
+pub fn overview_page_with(overview: &Overview<'_>, gateways: &[GatewayTraffic]) -> String {
+    render(&Page {
+        title: "Cluster",
+        head: overview.head,
+        sections: overview_sections_with(overview, gateways),
+    })
 }
 
 /// Renders the sections that are updated live. Each has its own element id.
 pub fn overview_sections(overview: &Overview<'_>) -> String {
+    overview_sections_with(overview, &[])
+}
+
+/// Like [`overview_sections`], with gateways.
+pub fn overview_sections_with(overview: &Overview<'_>, gateways: &[GatewayTraffic]) -> String {
     let status = overview.head.status;
     let findings = health_with(status, overview.other_findings);
     let grades = Grade::ALL.map(|grade| GradeRow {
@@ -133,6 +149,7 @@ pub fn overview_sections(overview: &Overview<'_>) -> String {
     });
     let capacity = &status.capacity;
     render(&Sections {
+        gateways: gateways.iter().map(|gateway| gateway.cells(words::bytes)).collect(),
         banner: overview.head.banner(),
         age_seconds: overview.head.age_ms / 1000,
         summary: headline(status, &findings),

@@ -14,10 +14,11 @@ use axum::routing::get;
 use wmall_client_light::ChainError;
 use wmall_dashboard::{
     FileFacts, Head, LIVE_PATH, Overview, SCRIPT, SCRIPT_PATH, STYLE, STYLE_PATH, block_page, bucket_page,
-    buckets_page, file_page, message_page, network_page, node_page, overview_page, overview_sections,
+    buckets_page, file_page, message_page, network_page, node_page, overview_page_with,
+    overview_sections_with,
 };
 use wmall_proto::chunk::ChunkView;
-use wmall_proto::health::{access_health, gateway_health};
+use wmall_proto::health::{GatewayTraffic, access_health, gateway_health};
 use wmall_proto::network::STORE_NETWORK;
 use wmall_proto::rpc::{CallKind, Query, QueryReply};
 use wmall_proto::status::{ClusterStatus, NodeState};
@@ -189,7 +190,12 @@ impl Dashboard {
         }
     }
 
-    async fn overview(&self, seen: &Seen, user: &str, show: fn(&Overview<'_>) -> String) -> String {
+    async fn overview(
+        &self,
+        seen: &Seen,
+        user: &str,
+        show: fn(&Overview<'_>, &[GatewayTraffic]) -> String,
+    ) -> String {
         let (samples, events) = (self.watch.samples(), self.events(&seen.status).await);
         let mut jobs = crate::status::jobs_under_way(&self.state, seen.status.now_ms);
         let moves = seen.upkeep.moves.iter().filter(|stored| !stored.job.state.has_ended());
@@ -198,22 +204,25 @@ impl Dashboard {
             Some(chain) => Some(chain.validators().await),
             None => None,
         };
-        show(&Overview {
-            head: self.head(seen, user),
-            samples: &samples,
-            traffic: &self.watch.traffic(),
-            events: &events,
-            jobs: &jobs,
-            validators: validators.as_deref(),
-            other_findings: &[
-                gateway_health(&seen.gateways),
-                seen.upkeep.findings(),
-                seen.network.findings(&STORE_NETWORK),
-                access_health(self.state.is_access_held().unwrap_or_default()),
-                self.chain_findings().unwrap_or_default(),
-            ]
-            .concat(),
-        })
+        show(
+            &Overview {
+                head: self.head(seen, user),
+                samples: &samples,
+                traffic: &self.watch.traffic(),
+                events: &events,
+                jobs: &jobs,
+                validators: validators.as_deref(),
+                other_findings: &[
+                    gateway_health(&seen.gateways),
+                    seen.upkeep.findings(),
+                    seen.network.findings(&STORE_NETWORK),
+                    access_health(self.state.is_access_held().unwrap_or_default()),
+                    self.chain_findings().unwrap_or_default(),
+                ]
+                .concat(),
+            },
+            &seen.gateway_traffic,
+        )
     }
 }
 
@@ -250,7 +259,7 @@ async fn login(State(dashboard): Shared, RawQuery(query): RawQuery) -> Result<Re
 
 async fn overview(State(dashboard): Shared, visitor: Visitor) -> Page {
     let (reader, seen) = (dashboard.reader(&visitor)?, dashboard.seen().await?);
-    Ok(Html(dashboard.overview(&seen, &shown(&reader), overview_page).await))
+    Ok(Html(dashboard.overview(&seen, &shown(&reader), overview_page_with).await))
 }
 
 /// Streams the sections of the overview page as server-sent events, once per status update.
@@ -265,7 +274,7 @@ async fn live(State(dashboard): Shared, visitor: Visitor) -> Result<Response, Re
                 let reader = shown(&dashboard.reader(&visitor).ok()?);
                 let latest = seen.borrow_and_update().clone();
                 if let Some(latest) = latest {
-                    let sections = dashboard.overview(&latest, &reader, overview_sections).await;
+                    let sections = dashboard.overview(&latest, &reader, overview_sections_with).await;
                     // The data of a server-sent event cannot contain carriage returns.
                     let event = Event::default().data(sections.replace('\r', " "));
                     return Some((Ok::<_, Infallible>(event), (dashboard, visitor, seen)));

@@ -8,10 +8,10 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::{Notify, watch};
 use wmall_dashboard::{Sample, TRAFFIC_SPAN_MS, Traffic};
-use wmall_proto::health::GatewayStatus;
 use wmall_proto::health::Upkeep;
+use wmall_proto::health::{GatewayStatus, GatewayTraffic};
 use wmall_proto::network::NetworkStatus;
-use wmall_proto::release::{GATEWAYS, LIFECYCLE, WIDE_AREA};
+use wmall_proto::release::{GATEWAYS, LIFECYCLE, VERSIONS, WIDE_AREA};
 use wmall_proto::rpc::{MetadataRequest, Query, QueryReply, Response};
 use wmall_proto::status::ClusterStatus;
 use wmall_transport::{Endpoint, Members};
@@ -34,6 +34,7 @@ const LIMIT: Duration = Duration::from_secs(3);
 pub(super) struct Seen {
     pub(super) status: Arc<ClusterStatus>,
     pub(super) gateways: Arc<[GatewayStatus]>,
+    pub(super) gateway_traffic: Arc<[GatewayTraffic]>,
     pub(super) network: Arc<NetworkStatus>,
     pub(super) upkeep: Arc<Upkeep>,
     pub(super) at: Instant,
@@ -127,10 +128,16 @@ impl StatusWatch {
         };
         let upkeep =
             if status.feature_level >= LIFECYCLE { self.ask_for_upkeep().await? } else { Upkeep::default() };
+        let traffic = if status.feature_level >= VERSIONS && !gateways.is_empty() {
+            self.ask_for_traffic().await?
+        } else {
+            Vec::new()
+        };
         Some(Seen {
             status,
             upkeep: upkeep.into(),
             gateways: gateways.into(),
+            gateway_traffic: traffic.into(),
             network: network.into(),
             at: Instant::now(),
         })
@@ -167,6 +174,16 @@ impl StatusWatch {
             },
         };
         Some(upkeep.for_viewers())
+    }
+
+    async fn ask_for_traffic(&self) -> Option<Vec<GatewayTraffic>> {
+        if is_leader(&self.source.raft) {
+            return self.source.traffic().ok();
+        }
+        match self.ask_leader(MetadataRequest::Read { linearizable: false, query: Query::Traffic }).await? {
+            Response::Read(QueryReply::Traffic(gateways)) => Some(gateways),
+            _ => None,
+        }
     }
 
     async fn ask_for_gateways(&self) -> Option<Vec<GatewayStatus>> {

@@ -5,26 +5,46 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use wmall_proto::NodeName;
-use wmall_proto::health::{GatewayReport, GatewayStatus};
+use wmall_proto::health::{GatewayReport, GatewayStatus, GatewayTraffic, Traffic};
+
+struct Reported {
+    at: Instant,
+    report: GatewayReport,
+    traffic: Option<Traffic>,
+}
 
 #[derive(Default)]
-pub(crate) struct GatewayReports(Mutex<HashMap<NodeName, (Instant, GatewayReport)>>);
+pub(crate) struct GatewayReports(Mutex<HashMap<NodeName, Reported>>);
 
 impl GatewayReports {
     /// Records a report, and prunes those of gateways that are no longer `known`.
     pub(crate) fn record(&self, name: &NodeName, report: GatewayReport, known: &[NodeName]) {
         let mut reports = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         reports.retain(|name, _| known.binary_search(name).is_ok());
-        reports.insert(name.clone(), (Instant::now(), report));
+        let traffic = reports.get(name).and_then(|last| last.traffic);
+        reports.insert(name.clone(), Reported { at: Instant::now(), report, traffic });
+    }
+
+    pub(crate) fn record_traffic(&self, name: &NodeName, traffic: Traffic) {
+        if let Some(last) = self.0.lock().unwrap_or_else(PoisonError::into_inner).get_mut(name) {
+            last.traffic = Some(traffic);
+        }
+    }
+
+    pub(crate) fn traffic(&self, gateway: GatewayStatus) -> GatewayTraffic {
+        let reports = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_down = gateway.is_down();
+        let last = reports.get(&gateway.name).filter(|_| gateway.report.is_some() && !is_down);
+        GatewayTraffic { last_minute: last.and_then(|last| last.traffic), name: gateway.name, is_down }
     }
 
     /// Returns the status of the `known` gateways, as seen by a member that has been the leader for `led`.
     pub(crate) fn statuses(&self, known: Vec<NodeName>, led: Duration) -> Vec<GatewayStatus> {
         let reports = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let status = |name: NodeName| {
-            let last = reports.get(&name).filter(|(at, _)| at.elapsed() <= led);
-            let silent_ms = last.map_or(led, |(at, _)| at.elapsed()).as_millis() as u64;
-            GatewayStatus { name, silent_ms, report: last.map(|(_, report)| report.clone()) }
+            let last = reports.get(&name).filter(|last| last.at.elapsed() <= led);
+            let silent_ms = last.map_or(led, |last| last.at.elapsed()).as_millis() as u64;
+            GatewayStatus { name, silent_ms, report: last.map(|last| last.report.clone()) }
         };
         known.into_iter().map(status).collect()
     }

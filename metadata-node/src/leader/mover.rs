@@ -14,7 +14,7 @@ use wmall_kv::StoreError;
 use wmall_placement::Savings;
 use wmall_proto::attributes::Purpose;
 use wmall_proto::job::JobState;
-use wmall_proto::lifecycle::{Cursor, LifecycleRule, MoveRequest, Selection};
+use wmall_proto::lifecycle::{Action, Cursor, LifecycleRule, MoveRequest, Selection};
 use wmall_proto::{BucketName, RpcError};
 use wmall_state::command::Command;
 use wmall_state::{DuePage, RuleKind, State};
@@ -136,7 +136,7 @@ impl Mover {
             return Ok(all);
         }
         for (bucket, rules) in self.state.lifecycles()? {
-            for rule in &rules {
+            for rule in rules.iter().filter(|rule| !rule.filter.is_disabled) {
                 let task = Task { bucket: bucket.clone(), kind: RuleKind::of(rule) };
                 all.entry(task).or_insert_with(|| (Work::Rules(rules.clone()), Cursor::default()));
             }
@@ -178,6 +178,7 @@ impl Mover {
             Work::Rules(rules) => Duration::from_millis(
                 rules
                     .iter()
+                    .filter(|rule| rule.filter.from_ms.is_none() && rule.action != Action::PruneMarkers)
                     .map(|rule| rule.objects.older_than_ms / 10)
                     .fold(MAX_INTERVAL_MS, u64::min)
                     .max(1000),

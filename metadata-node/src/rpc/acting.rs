@@ -1,16 +1,17 @@
 //! Requests of gateways: those made for an access key or an anonymous caller, and their own.
 
 use wmall_proto::access_key::{KeyGrant, KeyId};
-use wmall_proto::health::GatewayReport;
+use wmall_proto::health::{GatewayReport, Traffic};
 use wmall_proto::identity::Scope;
 use wmall_proto::rpc::{CallKind, MetadataRequest, Query, Response};
+use wmall_proto::sharing::Document;
 use wmall_proto::{ErrorCode, NodeName, Role, RpcError, codec};
 use wmall_state::command::Command;
 use wmall_transport::Peer;
 
-use super::authorize::{authorize, bucket_read_by};
+use super::authorize::authorize;
 use super::caller::{Caller, Via};
-use super::{Service, query_failed, store_failed};
+use super::{Service, store_failed};
 
 impl Service {
     /// Returns the caller and the request that an `ActFor` stands for.
@@ -20,7 +21,7 @@ impl Service {
         key: Option<KeyId>,
         request: &[u8],
     ) -> Result<(Caller, MetadataRequest), RpcError> {
-        use CallKind::{Administer, Commit, Name, Read, Resolve, Store, WriteBatch};
+        use CallKind::{Administer, Commit, Name, Read, Resolve, Store, StoreVersion, WriteBatch};
         self.state.check_gateways()?;
         let mut request: MetadataRequest = codec::decode(request)
             .map_err(|error| RpcError::new(ErrorCode::BadRequest, error.to_string()))?;
@@ -31,7 +32,9 @@ impl Service {
                 *wait = false;
             }
             (Read, _) => {}
-            (Administer | Commit | Name | Resolve | Store | WriteBatch, _) => self.must_lead()?,
+            (Administer | Commit | Name | Resolve | Store | StoreVersion | WriteBatch, _) => {
+                self.must_lead()?
+            }
             (kind, _) => {
                 let reason = format!("{} cannot be called for an access key", kind.as_str());
                 return Err(RpcError::new(ErrorCode::Denied, reason));
@@ -40,7 +43,7 @@ impl Service {
         let peer = Peer { role: Role::Client, ..gateway };
         let Some(id) = key else { return Ok((Caller { peer, via: Via::Anonymous }, request)) };
         let KeyGrant { user, scopes, .. } = self.key_grant(&id, ErrorCode::Denied)?;
-        Ok((Caller { peer: Peer { node: user, ..peer }, via: Via::Key(scopes) }, request))
+        Ok((Caller { peer: Peer { node: user, ..peer }, via: Via::Key(id, scopes) }, request))
     }
 
     /// Records a gateway's report, or that it has shut down.
@@ -58,6 +61,12 @@ impl Service {
         if let Some(report) = report {
             self.status.gateways.record(name, report, &known);
         }
+        Ok(Response::Done)
+    }
+
+    pub(super) fn record_traffic(&self, name: &NodeName, traffic: Traffic) -> Result<Response, RpcError> {
+        self.must_lead()?;
+        self.status.gateways.record_traffic(name, traffic);
         Ok(Response::Done)
     }
 
@@ -85,7 +94,7 @@ impl Service {
     pub(super) fn scopes(&self, Caller { peer, via }: &Caller) -> Result<Vec<Scope>, RpcError> {
         match via {
             Via::Certificate => self.state.scopes(&peer.node).map_err(|e| store_failed(&e)),
-            Via::Key(scopes) => Ok(scopes.clone()),
+            Via::Key(_, scopes) => Ok(scopes.clone()),
             Via::Anonymous => Ok(Vec::new()),
         }
     }
@@ -97,28 +106,22 @@ impl Service {
         request: &MetadataRequest,
     ) -> Result<(), RpcError> {
         let Err(denied) = authorize(peer.role, request, || self.scopes(caller)) else { return Ok(()) };
+        // A gateway sends these queries only for a file that its caller has found by name, or for its own use. The handler
+        // checks the buckets of a file.
+        let is_follow_up = matches!(
+            request,
+            MetadataRequest::Read {
+                query: Query::Grant { .. }
+                    | Query::File { first: 1.., .. }
+                    | Query::Chunk(_)
+                    | Query::Document(_, Document::Cors),
+                ..
+            }
+        );
         match via {
-            // The file may be in a public bucket, which the handler checks.
-            Via::Key(_) | Via::Anonymous
-                if matches!(request, MetadataRequest::Read { query: Query::Grant { .. }, .. }) =>
-            {
-                Ok(())
-            }
-            Via::Key(_) | Via::Anonymous if self.reads_public_bucket(request)? => Ok(()),
-            // The chunk list of a large public object is read by id. A gateway offers anonymous callers no way to
-            // name an id.
-            Via::Anonymous if matches!(request, MetadataRequest::Read { query: Query::File { .. }, .. }) => {
-                Ok(())
-            }
+            Via::Key(..) | Via::Anonymous if is_follow_up || self.has_right(caller, request)? => Ok(()),
             Via::Anonymous => Err(denied),
-            Via::Certificate | Via::Key(_) => Err(self.record_denial(peer, request.kind(), denied)),
+            Via::Certificate | Via::Key(..) => Err(self.record_denial(peer, request.kind(), denied)),
         }
-    }
-
-    /// Fails with `NotFound` if the request reads a bucket that does not exist, as S3 does.
-    fn reads_public_bucket(&self, request: &MetadataRequest) -> Result<bool, RpcError> {
-        let Some(bucket) = bucket_read_by(request) else { return Ok(false) };
-        Ok(self.state.is_public(bucket).map_err(query_failed)?
-            && !self.state.is_access_held().map_err(|e| store_failed(&e))?)
     }
 }

@@ -4,6 +4,7 @@ use wmall_proto::access_key::{AccessKey, KeyId, Secret};
 use wmall_proto::identity::{Actor, MAX_SCOPES, TokenRecord};
 use wmall_proto::rpc::batch::check_limit;
 use wmall_proto::rpc::{MemberCommand, Response, UpkeepCommand, UserCommand};
+use wmall_proto::sharing::MAX_SETTING_BYTES;
 use wmall_proto::{ErrorCode, RequestId, Role, RpcError};
 use wmall_state::command::Command;
 
@@ -102,6 +103,15 @@ impl Service {
                     MAX_UPKEEP_BYTES,
                 )?;
                 self.state.check_lifecycle().map(|()| Command::Upkeep(command))?
+            }
+            UserCommand::Configure(bucket, setting) => {
+                if wmall_proto::codec::encode(&setting).len() > MAX_SETTING_BYTES {
+                    return Err(RpcError::new(
+                        ErrorCode::OutOfBounds,
+                        format!("a setting is limited to {MAX_SETTING_BYTES} bytes"),
+                    ));
+                }
+                self.state.check_versions().map(|()| Command::Configure(bucket, setting))?
             }
             UserCommand::SetGrants(is_enforced) => {
                 self.state.check_grants().map(|()| Command::SetGrants(is_enforced))?

@@ -7,6 +7,7 @@
 use wmall_proto::grade::GradesOf;
 use wmall_proto::identity::{Access, Scope};
 use wmall_proto::rpc::{CommitRequest, MetadataRequest, NameCommand, Query, UpkeepCommand, UserCommand};
+use wmall_proto::sharing::Document;
 use wmall_proto::{BucketName, ErrorCode, Role, RpcError};
 
 /// The permission that a request requires.
@@ -61,22 +62,12 @@ pub(crate) fn authorize(
     Err(RpcError::new(ErrorCode::Denied, format!("this request requires {what}")).hint(hint))
 }
 
-/// Returns the bucket whose current objects a request reads, if a public bucket allows that request.
-pub(crate) fn bucket_read_by(request: &MetadataRequest) -> Option<&BucketName> {
-    let MetadataRequest::Read { query, .. } = request else { return None };
-    match query {
-        Query::Described(bucket, _)
-        | Query::Tagged { bucket, .. }
-        | Query::Public(bucket)
-        | Query::Keyring(bucket) => Some(bucket),
-        _ => None,
-    }
-}
-
 fn need_of(request: &MetadataRequest) -> Need<'_> {
     match request {
         MetadataRequest::Read { query, .. } => of_query(query),
-        MetadataRequest::Commit { commit, .. } | MetadataRequest::Store { commit, .. } => match commit {
+        MetadataRequest::Commit { commit, .. }
+        | MetadataRequest::Store { commit, .. }
+        | MetadataRequest::StoreVersion { commit, .. } => match commit {
             CommitRequest::Part { bucket, .. } => Need::Bucket(bucket.as_ref(), Access::Write),
             CommitRequest::File { object, .. } => {
                 Need::Bucket(object.as_ref().map(|(bucket, _)| bucket), Access::Write)
@@ -91,6 +82,7 @@ fn need_of(request: &MetadataRequest) -> Need<'_> {
         | MetadataRequest::ActFor { .. }
         | MetadataRequest::LookUpKey(_)
         | MetadataRequest::GatewayBeat(_)
+        | MetadataRequest::ReportTraffic(_)
         | MetadataRequest::Gateways
         | MetadataRequest::Network
         | MetadataRequest::Probe(_)
@@ -134,7 +126,17 @@ fn of_query(query: &Query) -> Need<'_> {
         | Query::Stop(_)
         | Query::CapacityPlan(_)
         | Query::Events { .. } => Need::Viewer,
-        Query::AccessHeld | Query::Upkeep => Need::Role,
+        Query::AccessHeld | Query::Upkeep | Query::Traffic => Need::Role,
+        Query::Inspect { versions, .. } => match &versions[..] {
+            [only] => Need::Bucket(Some(&only.bucket), Access::Read),
+            // The handler authorises each by itself.
+            _ => Need::Role,
+        },
+        Query::Versions(listing) => Need::Bucket(Some(&listing.bucket), Access::Read),
+        Query::Permits(bucket, _, permission) => Need::Bucket(Some(bucket), permission.access()),
+        Query::Sharing(bucket) | Query::Document(bucket, Document::Policy) => {
+            Need::Bucket(Some(bucket), Access::Admin)
+        }
         Query::DryRun(_) | Query::MovePlan(..) | Query::ImportedKeys(_) => Need::Operator,
         Query::Object { bucket, .. }
         | Query::Objects { bucket, .. }
@@ -146,6 +148,9 @@ fn of_query(query: &Query) -> Need<'_> {
         | Query::Parts { bucket, .. }
         | Query::Trash { bucket, .. }
         | Query::Lifecycle(bucket)
+        | Query::Versioning(bucket)
+        | Query::Document(bucket, _)
+        | Query::PartFile(bucket, ..)
         | Query::Keyring(bucket)
         | Query::Bucket(bucket) => Need::Bucket(Some(bucket), Access::Read),
         Query::Buckets { .. } => Need::Bucket(None, Access::Read),
@@ -163,6 +168,7 @@ fn of_name(command: &NameCommand) -> Need<'_> {
         | NameCommand::BeginMultipart(bucket, ..)
         | NameCommand::AbortMultipart(bucket, ..)
         | NameCommand::Purge { bucket, .. } => Some(bucket),
+        NameCommand::Version(version, _) => Some(&version.bucket),
         NameCommand::Unpin { .. } | NameCommand::Repin(_) => None,
     };
     Need::Bucket(bucket, if command.is_for_good() { Access::Admin } else { Access::Write })
@@ -173,6 +179,7 @@ fn of_command(command: &UserCommand) -> Need<'_> {
         UserCommand::ChangeBucket { name, .. }
         | UserCommand::RemoveBucket { name, .. }
         | UserCommand::SetKeyring { bucket: name, .. }
+        | UserCommand::Configure(name, _)
         | UserCommand::SetPublic(name, _) => Need::Bucket(Some(name), Access::Admin),
         UserCommand::Upkeep(
             UpkeepCommand::SetRule(name, _)

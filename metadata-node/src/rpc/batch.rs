@@ -5,10 +5,11 @@ use wmall_proto::rpc::batch::{
     MAX_METADATA_ITEMS, MAX_RESOLVED_CHUNKS, ResolvedObject, Write, Written, check_limit,
 };
 use wmall_proto::rpc::{MetadataRequest, Query, QueryReply, Response};
+use wmall_proto::versions::{FoundVersion, VersionRef};
 use wmall_proto::{BucketName, ObjectName, RpcError};
 
-use super::Service;
 use super::caller::Caller;
+use super::{Service, query_failed};
 
 impl Service {
     /// Proposes the writes concurrently, so that they normally share one Raft entry. Each remains a command
@@ -27,15 +28,51 @@ impl Service {
     async fn write(&self, caller: &Caller, write: Write) -> Result<Written, RpcError> {
         let request = write.into_request()?;
         self.authorize(caller, &request)?;
-        let response = match request {
-            MetadataRequest::Commit { request, commit } => self.commit(request, caller, commit, None).await,
+        self.change(caller, request).await?.try_into()
+    }
+
+    /// Serves a commit or a name command that has been authorised.
+    pub(super) async fn change(
+        &self,
+        caller: &Caller,
+        request: MetadataRequest,
+    ) -> Result<Response, RpcError> {
+        match request {
+            MetadataRequest::Commit { request, commit } => {
+                self.commit(request, caller, commit, None, None).await
+            }
             MetadataRequest::Store { request, commit, annotation } => {
-                self.commit(request, caller, commit, Some(annotation)).await
+                self.commit(request, caller, commit, Some(annotation), None).await
+            }
+            MetadataRequest::StoreVersion { request, commit, annotation, properties } => {
+                self.commit(request, caller, commit, Some(annotation), Some(properties)).await
             }
             MetadataRequest::Name { request, command } => self.name(request, caller.actor(), command).await,
-            _ => Err(RpcError::internal("a batch item is neither a commit nor a name command")),
+            _ => Err(RpcError::internal("a write is neither a commit nor a name command")),
+        }
+    }
+
+    pub(super) fn inspect(
+        &self,
+        caller: &Caller,
+        versions: &[VersionRef],
+        with_parts: bool,
+    ) -> Result<Response, RpcError> {
+        check_limit("items", versions.len(), MAX_METADATA_ITEMS)?;
+        let in_batch = |version: &VersionRef| {
+            let query = Query::Inspect { versions: vec![version.clone()], with_parts: false };
+            self.authorize(caller, &MetadataRequest::Read { linearizable: true, query })?;
+            let mut found = self.state.inspect(version, false).map_err(query_failed)?;
+            if let FoundVersion::Object(object, _) = &mut found {
+                object.file.chunks.truncate(MAX_RESOLVED_CHUNKS);
+                object.file.chunks.shrink_to_fit();
+            }
+            Ok(found)
         };
-        response?.try_into()
+        Ok(Response::Read(QueryReply::Inspected(match versions {
+            [only] => vec![Ok(self.state.inspect(only, with_parts).map_err(query_failed)?)],
+            _ => versions.iter().map(in_batch).collect(),
+        })))
     }
 
     /// Looks up the names after a single read-index round.

@@ -1,5 +1,7 @@
 //! The principal on whose behalf a request is made.
 
+use wmall_proto::NodeName;
+use wmall_proto::access_key::KeyId;
 use wmall_proto::identity::{Actor, Scope};
 use wmall_transport::Peer;
 
@@ -12,7 +14,7 @@ pub(super) struct Caller {
 
 pub(super) enum Via {
     Certificate,
-    Key(Vec<Scope>),
+    Key(KeyId, Vec<Scope>),
     Anonymous,
 }
 
@@ -23,5 +25,10 @@ impl Caller {
 
     pub(super) fn actor(&self) -> Actor {
         self.peer.actor()
+    }
+
+    /// Returns the user of an access key.
+    pub(super) fn key_user(&self) -> Option<&NodeName> {
+        matches!(self.via, Via::Key(..)).then_some(&self.peer.node)
     }
 }

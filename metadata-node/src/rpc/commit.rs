@@ -11,6 +11,7 @@ use wmall_proto::receipt::{Receipt, SignedReceipt};
 use wmall_proto::rpc::{CommitRequest, Response};
 use wmall_proto::scheme::MAX_WIDTH;
 use wmall_proto::topology::Topology;
+use wmall_proto::versions::Properties;
 use wmall_proto::{DiskId, ErrorCode, Incarnation, PgId, PoolId, RequestId, RpcError, Scheme, UploadId};
 use wmall_state::command::{Command, FetchedPiece};
 
@@ -27,6 +28,7 @@ impl Service {
         caller: &Caller,
         mut commit: CommitRequest,
         annotation: Option<(Purpose, Attributes)>,
+        properties: Option<Box<Properties>>,
     ) -> Result<Response, RpcError> {
         self.must_lead()?;
         let is_move = matches!(annotation, Some((Purpose::Move { .. }, _)));
@@ -51,7 +53,14 @@ impl Service {
         let command = match (Command::from_commit(by.clone(), commit), annotation) {
             (command, None) => command,
             (Command::CommitFile { file, chunks }, Some(annotation)) if file.object.is_some() != is_move => {
-                Command::Store { file, chunks, annotation }
+                match properties {
+                    Some(properties) => {
+                        self.state.check_versions()?;
+                        properties.check(file.size)?;
+                        Command::StoreVersion(file, chunks, annotation, properties)
+                    }
+                    None => Command::Store { file, chunks, annotation },
+                }
             }
             _ => return Err(RpcError::new(ErrorCode::BadRequest, "only an object can have attributes")),
         };

@@ -5,6 +5,7 @@ use wmall_proto::grant::{GRANT_CHUNKS, Grant, GrantKey, needs_grant};
 use wmall_proto::identity::Actor;
 use wmall_proto::rpc::batch::check_limit;
 use wmall_proto::rpc::{Query, QueryReply, Response};
+use wmall_proto::versions::FoundVersion;
 use wmall_proto::{ChunkId, ErrorCode, FileId, Role, RpcError, codec};
 
 use super::caller::{Caller, Via};
@@ -14,6 +15,9 @@ fn pages(response: &Response) -> Vec<&FilePage> {
     match response {
         Response::Read(QueryReply::File(file) | QueryReply::Object { file, .. }) => vec![file],
         Response::Read(QueryReply::Described(found)) => vec![&found.file],
+        Response::Read(QueryReply::Inspected(all)) => {
+            all.iter().flatten().filter_map(FoundVersion::object).map(|found| &found.file).collect()
+        }
         Response::Resolved(all) => all.iter().flatten().map(|found| &found.file).collect(),
         _ => Vec::new(),
     }
@@ -53,15 +57,22 @@ impl Service {
     /// Returns whether the caller may commit stored chunks without receipts. Anyone else could gain access to a chunk by
     /// putting its id into a file of their own. A gateway names only chunks that its caller has sent or may read.
     pub(super) fn may_reuse_chunks(&self, caller: &Caller) -> Result<bool, RpcError> {
-        Ok(matches!(caller.via, Via::Key(_)) || self.reads_everything(caller)?)
+        Ok(matches!(caller.via, Via::Key(..)) || self.reads_everything(caller)?)
     }
 
     /// A lookup finds only the current objects of public buckets. A download that has begun survives an overwrite.
     fn check_file(&self, caller: &Caller, file: &FileId, is_lookup: bool) -> Result<(), RpcError> {
         let is_of_gateway = !matches!(caller.via, Via::Certificate);
+        let is_open = || {
+            if is_lookup {
+                self.state.is_published(file, true)
+            } else {
+                self.state.is_shared(file, caller.key_user())
+            }
+        };
         if self.reads_everything(caller)?
             || self.state.is_readable(file, &self.scopes(caller)?).map_err(|e| store_failed(&e))?
-            || is_of_gateway && self.state.is_published(file, is_lookup).map_err(|e| store_failed(&e))?
+            || is_of_gateway && is_open().map_err(|e| store_failed(&e))?
         {
             return Ok(());
         }
@@ -72,7 +83,7 @@ impl Service {
 
     /// Hides a deleted object from an access key that looks it up by its file id. S3 callers expect it to be gone.
     fn check_current(&self, caller: &Caller, file: &FilePage) -> Result<(), RpcError> {
-        let Via::Key(scopes) = &caller.via else { return Ok(()) };
+        let Via::Key(_, scopes) = &caller.via else { return Ok(()) };
         if file.first > 0
             || self.grant_key()?.is_none()
             || self.state.is_current(file, scopes).map_err(|e| store_failed(&e))?
@@ -99,10 +110,21 @@ impl Service {
         linearizable: bool,
         query: &Query,
     ) -> Result<Response, RpcError> {
-        if linearizable && matches!(query, Query::Grant { .. } | Query::Salvage { .. }) {
+        if linearizable
+            && matches!(query, Query::Grant { .. } | Query::Salvage { .. } | Query::Inspect { .. })
+        {
             self.reads.wait().await?;
         }
         let grant = match (query, issue) {
+            (Query::Inspect { versions, with_parts }, _) => {
+                return self.inspect(caller, versions, *with_parts);
+            }
+            (Query::Traffic, _) => {
+                self.must_lead()?;
+                return Ok(Response::Read(QueryReply::Traffic(
+                    self.status.traffic().map_err(|e| store_failed(&e))?,
+                )));
+            }
             (Query::Upkeep, _) => return self.upkeep(caller).await,
             (Query::Known { .. }, _) if !self.may_reuse_chunks(caller)? => {
                 return Ok(Response::Read(QueryReply::Known(false)));
@@ -127,10 +149,10 @@ impl Service {
             }
             _ => {
                 let response = self.read(linearizable, query).await?;
-                if let Query::File { id, .. } = query {
-                    self.check_file(caller, id, true)?;
-                }
-                if let Response::Read(QueryReply::File(page)) = &response {
+                if let (Query::File { id, first }, Response::Read(QueryReply::File(page))) =
+                    (query, &response)
+                {
+                    self.check_file(caller, id, *first == 0)?;
                     self.check_current(caller, page)?;
                 }
                 return Ok(response);

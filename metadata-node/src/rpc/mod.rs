@@ -15,6 +15,7 @@ mod operations;
 mod pools;
 mod reads;
 mod refusals;
+mod rights;
 mod signature_cache;
 
 use std::sync::Arc;
@@ -176,10 +177,11 @@ impl Service {
             }
             MetadataRequest::GrantKey { linearizable } => self.current_grant_key(linearizable).await,
             MetadataRequest::Status => self.cluster_status().await,
-            MetadataRequest::Commit { request, commit } => self.commit(request, caller, commit, None).await,
-            MetadataRequest::Store { request, commit, annotation } => {
-                self.commit(request, caller, commit, Some(annotation)).await
-            }
+            MetadataRequest::Commit { .. }
+            | MetadataRequest::Store { .. }
+            | MetadataRequest::StoreVersion { .. }
+            | MetadataRequest::Name { .. } => self.change(caller, request).await,
+            MetadataRequest::ReportTraffic(traffic) => self.record_traffic(&peer.node, traffic),
             MetadataRequest::GatewayBeat(report) => self.gateway_beat(&peer.node, report).await,
             MetadataRequest::Gateways => self.gateways(),
             MetadataRequest::Network => {
@@ -190,7 +192,6 @@ impl Service {
             MetadataRequest::ActFor { .. } => {
                 Err(RpcError::internal("a request for an access key was not unwrapped"))
             }
-            MetadataRequest::Name { request, command } => self.name(request, peer.actor(), command).await,
             MetadataRequest::WriteBatch(writes) => self.write_batch(caller, writes).await,
             MetadataRequest::Resolve(names) => self.resolve(caller, names).await,
             MetadataRequest::Administer { request, command } => {

@@ -197,6 +197,10 @@ impl<'a> Context<'a> {
             Command::CommitPart { part, chunks } => self.commit_part(part, chunks),
             Command::CommitFile { file, chunks } => self.commit_file(file, chunks, None),
             Command::Store { file, chunks, annotation } => self.commit_file(file, chunks, Some(annotation)),
+            Command::StoreVersion(file, chunks, annotation, properties) => {
+                self.commit_version(file, chunks, annotation, *properties)
+            }
+            Command::Configure(bucket, setting) => self.configure(&bucket, setting),
             Command::CreateKey(key, secret) => self.create_key(key, secret),
             Command::RemoveKey(id) => self.remove_key(&id),
             Command::SetGateway(name, is_running) => self.set_gateway(&name, is_running),

@@ -9,6 +9,8 @@ use wmall_proto::job::JobKind;
 use wmall_proto::lifecycle::Selection;
 use wmall_proto::rpc::NameCommand;
 use wmall_proto::rpc::UpkeepCommand;
+use wmall_proto::sharing::Setting;
+use wmall_proto::versions::{VersionChange, Versioning};
 
 use crate::command::{Command, Operate};
 use crate::context::Context;
@@ -96,6 +98,33 @@ fn upkeep(command: &UpkeepCommand) -> Option<String> {
     })
 }
 
+fn setting(setting: &Setting) -> String {
+    const MAX_CHARACTERS: usize = 2048;
+    let verb = |is_set| if is_set { "set" } else { "remove" };
+    let text = match setting {
+        Setting::Versioning(Versioning::Locking(Some(default))) => {
+            let mode = default.mode.as_str();
+            format!("lock new versions for {}ms in {mode} mode", default.period_ms)
+        }
+        Setting::Versioning(Versioning::Locking(None)) => "enable Object Lock, without a default".into(),
+        Setting::Versioning(Versioning::Enabled) => "enable versioning".into(),
+        Setting::Versioning(_) => "suspend versioning".into(),
+        Setting::Cors(text) => format!("{} CORS rules", verb(text.is_some())),
+        Setting::Tags(text) => format!("{} tags", verb(text.is_some())),
+        Setting::PublicBlock(block) => format!("{} the public access block", verb(block.is_some())),
+        Setting::Policy(rights, _) => format!(
+            "replace all rights with [{}]",
+            Vec::from_iter(rights.iter().map(ToString::to_string)).join(", ")
+        ),
+        Setting::Right(right) => format!("{} right {right}", verb(!right.permissions.is_empty())),
+        Setting::Lifecycle(rules) => format!(
+            "replace all lifecycle rules with {:?}",
+            Vec::from_iter(rules.iter().map(|rule| &rule.id))
+        ),
+    };
+    text.chars().take(MAX_CHARACTERS).collect()
+}
+
 /// Formats a command as the equivalent command line for the audit log. Returns `None` if it is not an
 /// operator action.
 pub(crate) fn audit_text(command: &Command) -> Option<String> {
@@ -123,6 +152,16 @@ pub(crate) fn audit_text(command: &Command) -> Option<String> {
         }
         Command::RemoveBucket { name, purge: false } => format!("bucket rm {name}"),
         Command::RemoveBucket { name, purge: true } => format!("bucket rm {name} --purge"),
+        Command::Configure(bucket, change) => format!("bucket {bucket}: {}", setting(change)),
+        Command::Name(NameCommand::Version(version, change)) => match change {
+            VersionChange::Delete { .. } => format!("delete {version}, bypassing governance"),
+            VersionChange::Retain { retention, .. } => format!(
+                "retain {version} until {}, bypassing governance",
+                retention.map_or(0, |new| new.until_ms)
+            ),
+            VersionChange::Hold(_) => format!("lift the legal hold of {version}"),
+            VersionChange::Tags(_) => return None,
+        },
         Command::Upkeep(command) => return upkeep(command),
         Command::ImportKey(key, _, imported) => {
             let scopes: Vec<String> = key.scopes.iter().map(ToString::to_string).collect();

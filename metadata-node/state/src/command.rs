@@ -15,6 +15,8 @@ use wmall_proto::pg::PgKey;
 use wmall_proto::pool::{BucketChange, BucketRules};
 use wmall_proto::rpc::UpkeepCommand;
 use wmall_proto::rpc::{Ack, CommitRequest, Condition, NameCommand, Registration};
+use wmall_proto::sharing::Setting;
+use wmall_proto::versions::{Properties, VersionChange};
 use wmall_proto::{
     Address, BucketName, ChunkId, DiskId, FileId, Incarnation, NodeName, ObjectName, PgId, PoolId, PoolName,
     RequestId, Role, Scheme, UploadId,
@@ -465,9 +467,24 @@ pub enum Command {
     /// Saves the position of a job that moves objects or, with `None`, completes the job.
     AdvanceMove(u64, Option<Cursor>),
     /// Removes those of these objects that a lifecycle rule expires.
-    ExpireObjects(BucketName, Vec<ObjectName>),
+    ExpireObjects(BucketName, Vec<(ObjectName, Item)>),
     /// Like `CreateKey`, for a key that signs with an imported secret.
     ImportKey(AccessKey, Secret, ImportedKey),
+    /// Like `Store`, with tags, a lock and parts.
+    StoreVersion(FileCommit, Vec<PromisedChunk>, (Purpose, Attributes), Box<Properties>),
+    /// Changes a setting of a bucket.
+    Configure(BucketName, Setting),
+}
+
+/// Something under a name that lifecycle rules act on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub enum Item {
+    /// The current object.
+    Current,
+    /// The removed version or delete marker with this number.
+    Numbered(u64),
+    /// A multipart upload.
+    Upload(UploadId),
 }
 
 impl PromisedChunk {
@@ -493,6 +510,8 @@ impl Command {
             | Self::CommitPart { .. }
             | Self::CommitFile { .. }
             | Self::Store { .. }
+            | Self::StoreVersion(..)
+            | Self::Name(NameCommand::Version(_, VersionChange::Tags(_)))
             | Self::CreateKey(..)
             | Self::ImportKey(..)
             | Self::Name(NameCommand::BeginMultipart(..))
@@ -505,6 +524,8 @@ impl Command {
             | Self::SetGrants(_)
             | Self::AllowAccess
             | Self::Upkeep(_)
+            | Self::Configure(..)
+            | Self::Name(NameCommand::Version(..))
             | Self::AdvanceMove(..)
             | Self::ExpireObjects(..)
             | Self::MergeRevocations(..)

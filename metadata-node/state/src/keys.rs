@@ -3,6 +3,7 @@
 
 use wmall_proto::access_key::KeyId;
 use wmall_proto::identity::{Actor, TokenId};
+use wmall_proto::sharing::Document;
 use wmall_proto::{BucketName, ChunkId, DiskId, FileId, NodeName, ObjectName, PgId, PoolId, UploadId};
 
 use crate::command::Due;
@@ -73,6 +74,61 @@ pub(crate) fn attributes(owner: &[u8]) -> Vec<u8> {
 /// Key of the number of bytes that the noncurrent version under `owner` shares with its successor.
 pub(crate) fn shared_bytes(owner: &[u8]) -> Vec<u8> {
     key(b'C', &[owner])
+}
+
+/// Key of the version id, the tags and the lock of the object or removed version under `owner`.
+pub(crate) fn labels(owner: &[u8]) -> Vec<u8> {
+    key(b'V', &[owner])
+}
+
+/// Key of the layout of the parts of the object or removed version under `owner`.
+pub(crate) fn layout(owner: &[u8]) -> Vec<u8> {
+    key(b'X', &[owner])
+}
+
+/// Key prefix of a bucket's noncurrent versions and delete markers.
+pub(crate) fn histories(bucket: &BucketName) -> Vec<u8> {
+    key(b'Y', &[bucket.as_str().as_bytes(), &[0]])
+}
+
+pub(crate) fn history(bucket: &BucketName, name: &ObjectName) -> Vec<u8> {
+    [&histories(bucket), name.as_str().as_bytes(), &[0]].concat()
+}
+
+/// The number is inverted, so that the newest entry is first.
+pub(crate) fn history_entry(bucket: &BucketName, name: &ObjectName, number: u64) -> Vec<u8> {
+    [&history(bucket, name)[..], &(!number).to_be_bytes()].concat()
+}
+
+/// Key of the number of a name's history entry with the id `null`.
+pub(crate) fn null_entry(bucket: &BucketName, name: &ObjectName) -> Vec<u8> {
+    key(b'Z', &[&object(bucket, name)])
+}
+
+/// Key of the last version number that was issued.
+pub(crate) const LAST_VERSION: &[u8] = b"Ev";
+
+pub(crate) fn versioning(bucket: &BucketName) -> Vec<u8> {
+    [b"Eb", bucket.as_str().as_bytes()].concat()
+}
+
+pub(crate) const SHARINGS: &[u8] = b"Es";
+
+pub(crate) fn sharing(bucket: &BucketName) -> Vec<u8> {
+    [SHARINGS, bucket.as_str().as_bytes()].concat()
+}
+
+pub(crate) fn document(bucket: &BucketName, kind: Document) -> Vec<u8> {
+    [b"Ed", &[kind as u8][..], bucket.as_str().as_bytes()].concat()
+}
+
+/// Key prefix of the index of the buckets in which a user has rights.
+pub(crate) fn rights_of(user: &NodeName) -> Vec<u8> {
+    [b"Eu", user.as_str().as_bytes(), &[0]].concat()
+}
+
+pub(crate) fn right_of(user: &NodeName, bucket: &BucketName) -> Vec<u8> {
+    [&rights_of(user), bucket.as_str().as_bytes()].concat()
 }
 
 /// Key whose presence suspends access keys and public buckets.

@@ -141,8 +141,35 @@ impl<'a> Txn<'a> {
         self.pending.insert(key, Some(codec::encode(value)));
     }
 
+    /// Stores a value, or removes the key if the value is the default.
+    pub(crate) fn set<T: Encode + Decode<()> + Default + PartialEq>(
+        &mut self,
+        key: Vec<u8>,
+        value: &T,
+    ) -> Result<(), StoreError> {
+        if *value != T::default() {
+            self.put(key, value);
+        } else if self.get::<T>(&key)?.is_some() {
+            self.remove(key);
+        }
+        Ok(())
+    }
+
     pub(crate) fn remove(&mut self, key: Vec<u8>) {
         self.pending.insert(key, None);
+    }
+
+    /// Moves a value, if there is one, to another key or, with `None`, removes it.
+    pub(crate) fn rename<T: Encode + Decode<()>>(
+        &mut self,
+        from: Vec<u8>,
+        to: Option<Vec<u8>>,
+    ) -> Result<(), StoreError> {
+        if let Some(value) = self.get::<T>(&from)? {
+            self.remove(from);
+            to.into_iter().for_each(|to| self.put(to, &value));
+        }
+        Ok(())
     }
 
     /// Keeps the writes of the current command.

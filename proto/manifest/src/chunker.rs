@@ -12,20 +12,43 @@ pub struct Chunker {
     chunk_size: usize,
     buffer: BytesMut,
     total: u64,
+    /// The factor by which the buffer of the first chunk grows.
+    growth: usize,
 }
 
 impl Chunker {
     /// Creates a chunker for chunks of `chunk_size` bytes. See [`crate::check_chunk_size`] for the valid
     /// range.
     pub fn new(chunk_size: u32) -> Self {
-        Self { chunk_size: chunk_size as usize, buffer: BytesMut::new(), total: 0 }
+        Self { chunk_size: chunk_size as usize, buffer: BytesMut::new(), total: 0, growth: usize::MAX }
+    }
+
+    /// Like [`Chunker::new`], for input that may arrive slowly. The first chunk's buffer grows in steps.
+    pub fn gradual(chunk_size: u32) -> Self {
+        Self { growth: 4, ..Self::new(chunk_size) }
+    }
+
+    /// Returns the size of the buffers that the current chunk and `bytes` more need.
+    pub fn memory_after(&self, bytes: usize) -> usize {
+        let length = self.buffer.len() + bytes;
+        if length > self.chunk_size {
+            length.next_multiple_of(self.chunk_size)
+        } else {
+            self.capacity_for(length)
+        }
+    }
+
+    fn capacity_for(&self, length: usize) -> usize {
+        let mut capacity = if self.total == 0 { INITIAL_BUFFER_BYTES } else { self.chunk_size };
+        while capacity < length {
+            capacity = capacity.saturating_mul(self.growth);
+        }
+        capacity.min(self.chunk_size)
     }
 
     /// Returns buffer space for the rest of the current chunk, or for part of it.
     pub fn room(&mut self) -> Limit<&mut BytesMut> {
-        let is_small = self.total == 0 && self.buffer.len() < INITIAL_BUFFER_BYTES;
-        let end = if is_small { self.chunk_size.min(INITIAL_BUFFER_BYTES) } else { self.chunk_size };
-        let missing = end - self.buffer.len();
+        let missing = self.capacity_for(self.buffer.len() + 1) - self.buffer.len();
         self.buffer.reserve(missing);
         (&mut self.buffer).limit(missing)
     }

@@ -1,6 +1,8 @@
 //! Health checks on gateways, which report to the metadata leader every few seconds.
 
 use bincode::{Decode, Encode};
+use schemars::JsonSchema;
+use serde::Serialize;
 
 use super::{Finding, Severity, span};
 use crate::NodeName;
@@ -37,6 +39,57 @@ pub struct GatewayStatus {
     pub silent_ms: u64,
     /// Its last report to this leader.
     pub report: Option<GatewayReport>,
+}
+
+/// A gateway's work in the last minute.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
+pub struct Traffic {
+    /// Requests that ended.
+    pub requests: u64,
+    /// Requests that failed through no fault of the caller.
+    pub failed: u64,
+    /// Bytes of request bodies.
+    pub received_bytes: u64,
+    /// Bytes of response bodies.
+    pub sent_bytes: u64,
+}
+
+/// A gateway that should be running.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
+pub struct GatewayTraffic {
+    /// Name of the gateway.
+    pub name: NodeName,
+    /// Whether it has stopped reporting.
+    pub is_down: bool,
+    /// Its traffic, if it reports any.
+    pub last_minute: Option<Traffic>,
+}
+
+impl GatewayTraffic {
+    /// The headings of [`Self::cells`].
+    pub const COLUMNS: [&str; 6] =
+        ["gateway", "state", "requests/min", "failed/min", "received/min", "sent/min"];
+
+    /// Returns the gateway's row in a table. `bytes` formats a size.
+    pub fn cells(&self, bytes: fn(u64) -> String) -> [String; 6] {
+        let figures = self.last_minute.map(|last| {
+            [
+                last.requests.to_string(),
+                last.failed.to_string(),
+                bytes(last.received_bytes),
+                bytes(last.sent_bytes),
+            ]
+        });
+        let [requests, failed, received, sent] = figures.unwrap_or_else(|| ["-"; 4].map(String::from));
+        [
+            self.name.to_string(),
+            if self.is_down { "down" } else { "up" }.into(),
+            requests,
+            failed,
+            received,
+            sent,
+        ]
+    }
 }
 
 /// A health check of gateways. A failure is a warning.
@@ -92,7 +145,8 @@ pub const GATEWAY_CHECKS: &[GatewayCheck] = &[
 ];
 
 impl GatewayStatus {
-    fn is_down(&self) -> bool {
+    /// Returns whether the gateway has stopped reporting.
+    pub fn is_down(&self) -> bool {
         self.silent_ms > DOWN_AFTER_MS
     }
 

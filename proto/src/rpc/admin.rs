@@ -19,6 +19,8 @@ use crate::lifecycle::{LifecycleRule, MovePlan, MoveRequest};
 use crate::names::{BucketName, NodeName, ObjectName, PoolName};
 use crate::pool::{BucketChange, BucketRules};
 use crate::scheme::Scheme;
+use crate::sharing::Setting;
+use crate::versions::{VersionChange, VersionRef};
 
 /// An administrative command.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -137,6 +139,8 @@ pub enum UserCommand {
         /// Validity period in milliseconds, or `None` for a key that does not expire.
         ttl_ms: Option<u64>,
     },
+    /// Changes a setting of a bucket. Requires feature level 7.
+    Configure(BucketName, Setting),
 }
 
 /// A command about the background work on buckets. Requires feature level 7.
@@ -240,6 +244,8 @@ pub enum NameCommand {
     BeginMultipart(BucketName, ObjectName, UploadId, Attributes),
     /// Aborts a multipart upload, and releases its parts.
     AbortMultipart(BucketName, ObjectName, UploadId),
+    /// Deletes, tags or locks a version. Requires feature level 7.
+    Version(VersionRef, VersionChange),
 }
 
 /// What keeps an imported file alive. Times are milliseconds since the Unix epoch.
@@ -273,12 +279,13 @@ pub enum Reference {
 }
 
 impl NameCommand {
-    /// Returns true if the command deletes permanently. Such a command needs more than write access and is
+    /// Returns true if the command deletes permanently or overrides a lock. Such a command needs more than write access and is
     /// recorded in the audit log.
     pub fn is_for_good(&self) -> bool {
         match self {
             Self::Remove { purge, .. } | Self::Unpin { purge, .. } => *purge,
             Self::Purge { .. } => true,
+            Self::Version(_, change) => change.overrides_lock(),
             Self::Restore { .. }
             | Self::Repin(_)
             | Self::Import { .. }

@@ -8,8 +8,10 @@ use bincode::{Decode, Encode};
 
 use super::{CommitOutcome, CommitRequest, NameCommand};
 use crate::attributes::{Attributes, Purpose};
-use crate::file::{FilePage, ObjectRecord};
-use crate::{ChunkId, ErrorCode, PoolId, RequestId, RpcError};
+use crate::versions::{Properties, VersionOutcome};
+use crate::{ChunkId, ErrorCode, RequestId, RpcError};
+
+pub use crate::resolved::ResolvedObject;
 
 /// Maximum number of items in a batch for a metadata node.
 pub const MAX_METADATA_ITEMS: usize = 128;
@@ -47,6 +49,8 @@ pub enum Write {
     Name(RequestId, NameCommand),
     /// Equivalent to [`MetadataRequest::Store`](super::MetadataRequest::Store).
     Store(RequestId, CommitRequest, (Purpose, Attributes)),
+    /// Equivalent to [`MetadataRequest::StoreVersion`](super::MetadataRequest::StoreVersion).
+    StoreVersion(RequestId, CommitRequest, (Purpose, Attributes), Box<Properties>),
 }
 
 /// The result of a successful [`Write`]. It is not a nested `Response`, so that decoding cannot recurse.
@@ -58,17 +62,6 @@ pub enum Written {
     NeedChunks(Vec<ChunkId>),
     /// See [`Response::Done`](super::Response::Done).
     Done,
-}
-
-/// An object that [`Resolve`](super::MetadataRequest::Resolve) found.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub struct ResolvedObject {
-    /// Metadata record of the object.
-    pub record: ObjectRecord,
-    /// The bucket's pool, which stores the object's chunks.
-    pub pool: PoolId,
-    /// The object's file, with up to [`MAX_RESOLVED_CHUNKS`] of its chunk ids.
-    pub file: FilePage,
-    /// The object's attributes, if a gateway wrote it.
-    pub attributes: Option<Attributes>,
+    /// See [`Response::Version`](super::Response::Version).
+    Version(Option<CommitOutcome>, VersionOutcome),
 }

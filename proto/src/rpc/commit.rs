@@ -5,19 +5,8 @@ use bincode::{Decode, Encode};
 use crate::chunk::ChunkCommit;
 use crate::ids::{FileId, PoolId, UploadId};
 use crate::names::{BucketName, ObjectName};
+pub use crate::resolved::Condition;
 use crate::rpc::Ack;
-
-/// Precondition for changing an object, checked when the command is applied.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
-pub enum Condition {
-    /// No precondition.
-    #[default]
-    None,
-    /// The object must not exist.
-    Absent,
-    /// The object must point to this file.
-    Match(FileId),
-}
 
 /// Commits a file, or one part of a file with more than [`crate::chunk::MAX_CHUNKS_PER_COMMIT`] chunks.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]

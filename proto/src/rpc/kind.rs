@@ -39,6 +39,8 @@ pub enum CallKind {
     GrantKey,
     Network,
     Probe,
+    StoreVersion,
+    ReportTraffic,
     // Calls to data nodes.
     Challenge = 64,
     ListPieces,
@@ -103,6 +105,8 @@ impl CallKind {
         Self::ReadLeaf,
         Self::Network,
         Self::Probe,
+        Self::StoreVersion,
+        Self::ReportTraffic,
     ];
 
     /// Returns the name that is used as a metric label.
@@ -142,6 +146,8 @@ impl CallKind {
             Self::GrantKey => "grant_key",
             Self::Network => "network",
             Self::Probe => "probe",
+            Self::StoreVersion => "store_version",
+            Self::ReportTraffic => "report_traffic",
             Self::Challenge => "challenge",
             Self::ListPieces => "list_pieces",
             Self::Attest => "attest",

@@ -147,6 +147,8 @@ pub enum Response {
     Probed(Vec<Option<crate::network::Path>>),
     /// Like [`Self::Key`], for an imported key. The secret of the grant is not used.
     ImportedKey(KeyGrant, ImportedKey),
+    /// Response to [`NameCommand::Version`] and, with the commit, to [`MetadataRequest::StoreVersion`].
+    Version(Option<CommitOutcome>, crate::versions::VersionOutcome),
 }
 
 impl TryFrom<Response> for Written {
@@ -157,6 +159,7 @@ impl TryFrom<Response> for Written {
             Response::Committed(outcome) => Ok(Self::Committed(outcome)),
             Response::NeedChunks(chunks) => Ok(Self::NeedChunks(chunks)),
             Response::Done => Ok(Self::Done),
+            Response::Version(commit, version) => Ok(Self::Version(commit, version)),
             _ => Err(RpcError::new(ErrorCode::BadRequest, "the request id was used for a different call")),
         }
     }
@@ -168,6 +171,7 @@ impl From<Written> for Response {
             Written::Committed(outcome) => Self::Committed(outcome),
             Written::NeedChunks(chunks) => Self::NeedChunks(chunks),
             Written::Done => Self::Done,
+            Written::Version(commit, version) => Self::Version(commit, version),
         }
     }
 }

@@ -20,7 +20,9 @@ use crate::lifecycle::{Cursor, LifecycleRule, MovePlan, MoveRequest};
 use crate::names::{BucketName, NodeName, ObjectName};
 use crate::node_or_disk::NodeOrDisk;
 use crate::pool::Bucket;
+use crate::sharing::{Document, Permission, Sharing};
 use crate::status::StopView;
+use crate::versions::{FoundVersion, VersionEntry, VersionListing, VersionRef, Versioning};
 
 /// A read-only query of the metadata.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -208,6 +210,27 @@ pub enum Query {
     Lifecycle(BucketName),
     /// Up to 1,000 imported access keys after this one.
     ImportedKeys(Option<KeyId>),
+    /// Looks up versions, as a [batch](super::batch). A single one comes with a full page of its chunk ids.
+    Inspect {
+        /// The versions.
+        versions: Vec<VersionRef>,
+        /// Whether a single version comes with its parts.
+        with_parts: bool,
+    },
+    /// Lists versions.
+    Versions(VersionListing),
+    /// A bucket's versioning.
+    Versioning(BucketName),
+    /// A bucket's rights.
+    Sharing(BucketName),
+    /// One of a bucket's documents.
+    Document(BucketName, Document),
+    /// Fails unless the caller has a permission on a name.
+    Permits(BucketName, ObjectName, Permission),
+    /// Like [`Query::File`], for the part with this number of a multipart upload.
+    PartFile(BucketName, Multipart, u32),
+    /// The gateways with their traffic.
+    Traffic,
 }
 
 /// Response to a [`Query`].
@@ -284,7 +307,7 @@ pub enum QueryReply {
     },
     /// Response to [`Query::Known`].
     Known(bool),
-    /// Response to [`Query::DryRun`]: the operation would be accepted.
+    /// Response to [`Query::DryRun`] and [`Query::Permits`]: the operation would be accepted.
     WouldSucceed,
     /// Response to [`Query::Stop`].
     Stop(StopView),
@@ -327,4 +350,16 @@ pub enum QueryReply {
     Lifecycle(Vec<LifecycleRule>),
     /// Response to [`Query::ImportedKeys`]: the ids that the keys' clients use.
     ImportedKeys(Vec<String>),
+    /// Response to [`Query::Inspect`].
+    Inspected(Vec<Result<FoundVersion, crate::RpcError>>),
+    /// Response to [`Query::Versions`]: the entries, and whether more follow.
+    Versions(Vec<VersionEntry>, bool),
+    /// Response to [`Query::Versioning`].
+    Versioning(Versioning),
+    /// Response to [`Query::Sharing`].
+    Sharing(Sharing),
+    /// Response to [`Query::Document`].
+    Document(Option<String>),
+    /// Response to [`Query::Traffic`].
+    Traffic(Vec<crate::health::GatewayTraffic>),
 }

@@ -20,6 +20,7 @@ use crate::health::GatewayReport;
 use crate::ids::{DiskId, IdPage, RequestId};
 use crate::names::{BucketName, ObjectName};
 use crate::receipt::SignedReceipt;
+use crate::versions::Properties;
 
 /// Range of wire tags for calls to data nodes.
 static DATA_TAGS: AllowedEnumVariants =
@@ -211,6 +212,19 @@ pub enum MetadataRequest {
     Network,
     /// Measures the links from the called node to these nodes. Sent by the leader. Data nodes also serve this call.
     Probe(Vec<(crate::Role, crate::NodeName, crate::Address)>),
+    /// Like [`Self::Store`], with tags, a lock and parts. The response names the version. Requires feature level 7.
+    StoreVersion {
+        /// Idempotency key: a retry with the same id gets the original response.
+        request: RequestId,
+        /// A [`CommitRequest::File`] that names an object.
+        commit: CommitRequest,
+        /// What the file becomes, and its attributes.
+        annotation: (Purpose, Attributes),
+        /// The object's tags, lock and parts.
+        properties: Box<Properties>,
+    },
+    /// Tells the leader about a gateway's traffic.
+    ReportTraffic(crate::health::Traffic),
 }
 
 /// Requests to data nodes. Data nodes also serve [`MetadataRequest::GetTopology`],
@@ -307,6 +321,8 @@ impl MetadataRequest {
             Self::GrantKey { .. } => CallKind::GrantKey,
             Self::Network => CallKind::Network,
             Self::Probe(_) => CallKind::Probe,
+            Self::StoreVersion { .. } => CallKind::StoreVersion,
+            Self::ReportTraffic(_) => CallKind::ReportTraffic,
         }
     }
 }
@@ -342,6 +358,14 @@ impl Write {
                 annotation,
             } => (chunks.len() <= MAX_COMMIT_CHUNKS)
                 .then(|| Self::Store(*request, commit.clone(), annotation.clone())),
+            MetadataRequest::StoreVersion {
+                request,
+                commit: commit @ CommitRequest::File { chunks, .. },
+                annotation,
+                properties,
+            } => (chunks.len() <= MAX_COMMIT_CHUNKS && properties.tags.is_empty()).then(|| {
+                Self::StoreVersion(*request, commit.clone(), annotation.clone(), properties.clone())
+            }),
             MetadataRequest::Name { command: NameCommand::Purge { .. }, .. } => None,
             MetadataRequest::Name { request, command } => Some(Self::Name(*request, command.clone())),
             _ => None,
@@ -354,13 +378,17 @@ impl Write {
     ///
     /// Fails with `OutOfBounds` if the write is too large for a batch.
     pub fn into_request(self) -> Result<MetadataRequest, RpcError> {
-        if let Self::Commit(_, commit) | Self::Store(_, commit, _) = &self {
+        if let Self::Commit(_, commit) | Self::Store(_, commit, _) | Self::StoreVersion(_, commit, ..) = &self
+        {
             let (CommitRequest::Part { chunks, .. } | CommitRequest::File { chunks, .. }) = commit;
             check_limit("chunks per commit", chunks.len(), MAX_COMMIT_CHUNKS)?;
         }
         Ok(match self {
             Self::Commit(request, commit) => MetadataRequest::Commit { request, commit },
             Self::Name(request, command) => MetadataRequest::Name { request, command },
+            Self::StoreVersion(request, commit, annotation, properties) => {
+                MetadataRequest::StoreVersion { request, commit, annotation, properties }
+            }
             Self::Store(request, commit, annotation) => {
                 MetadataRequest::Store { request, commit, annotation }
             }

@@ -158,3 +158,15 @@ fn every_s3_operation_works_or_is_rejected_without_effect() {
     let (cluster, s3) = super::small_cluster();
     run_client(&cluster, "every-operation", s3.address.parse().unwrap());
 }
+
+#[test]
+#[ignore = "test-all: needs aws-cli 2, s3cmd, boto3, nginx, the JavaScript SDK and Chromium"]
+fn stock_clients_work_with_their_default_settings() {
+    let (cluster, s3) = super::small_cluster();
+    std::fs::create_dir(cluster.path("in")).unwrap();
+    cluster.write("in/large", &bytes(1, 21 * MIB));
+    cluster.write("in/门店 1.txt", b"small");
+    for client in ["aws2", "s3cmd", "presigned", "nginx", "javascript"] {
+        run_client(&cluster, client, s3.address.parse().unwrap());
+    }
+}

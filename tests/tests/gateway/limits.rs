@@ -92,3 +92,33 @@ fn slow_and_idle_clients_neither_keep_others_out_nor_hold_memory() {
     Reply::read(&stalled_sender).fails(400, "RequestTimeout");
     wait_until("all memory is returned", LONG, || free() == BUDGET);
 }
+
+#[test]
+fn stalled_uploads_hold_only_what_they_sent_and_are_logged_when_they_end() {
+    let (cluster, s3) = small_cluster();
+    let settings = "memory = '128MiB'\ntrusted_proxies = ['127.0.0.1', '::1']\nlimits.anonymous.requests = 1";
+    cluster.reconfigure("gateway-1", |config| config.extend(settings.parse::<toml::Table>().unwrap()));
+    let stalled = Vec::from_iter(
+        (0..100).map(|_| s3.begin("PUT /blocks/slow", &[("x-forwarded-for", "192.0.2.7")], 16 << 20)),
+    );
+    stalled.iter().for_each(|mut stream| stream.write_all(&[0; 1000]).unwrap());
+    let used = || (128 << 20) - cluster.metric("gateway-1", "wmall_gateway_free_memory_bytes");
+    wait_until("each upload holds a small buffer", LONG, || used() == 100 * (64 << 10));
+    s3.put("/blocks/fast", &bytes(1, 9 * MIB));
+    drop(stalled);
+    let log = || std::fs::read_to_string(cluster.folder().join("logs/gateway-1.log")).unwrap();
+    wait_until("every upload is logged", LONG, || log().matches(r#""from":"192.0.2.7""#).count() == 100);
+    // These need more than the budget together, and take turns.
+    std::thread::scope(|scope| {
+        (0..30).for_each(|_| drop(scope.spawn(|| s3.put("/blocks/many", &vec![1; 5 * MIB]))))
+    });
+    let status = |from| s3.anonymous().send("GET /blocks/fast", &[("x-forwarded-for", from)], b"").status;
+    wait_until("an address exceeds its rate", LONG, || {
+        [status("192.0.2.1"), status("192.0.2.1")].contains(&503)
+    });
+    assert_eq!(status("192.0.2.2"), 403);
+    wait_until("the status shows the traffic", LONG, || {
+        cluster.json(&["status"])["gateways"][0]["last_minute"]["received_bytes"].as_u64() > Some(5 << 20)
+    });
+    wait_until("all memory is returned", LONG, || used() == 0);
+}

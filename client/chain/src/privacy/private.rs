@@ -465,9 +465,10 @@ impl<'a> PrivateRecords<'a> {
 
     async fn purge_versions(&self, name: &ObjectName) -> Result<(), PrivateError> {
         let Err(error) = self.store.purge_versions(&self.bucket, name).await else { return Ok(()) };
-        // Without an undelete period, the versions expire by themselves within seconds.
+        // Without an undelete period or versioning, the versions expire by themselves within seconds.
         let expires = error.code() == ErrorCode::Denied
-            && self.store.bucket(self.bucket.clone()).await?.rules.undelete_ms == 0;
+            && self.store.bucket(self.bucket.clone()).await?.rules.undelete_ms == 0
+            && self.store.versioning(self.bucket.clone()).await? == wmall_proto::versions::Versioning::Off;
         if expires { Ok(()) } else { Err(error.into()) }
     }
 }

@@ -3,6 +3,7 @@
 use wmall_metadata_node::{Audit, SnapshotSummary};
 use wmall_proto::grade::{Grade, GradeCounts, GradesView};
 use wmall_proto::status::{ClusterStatus, DiskStatus, NodeStatus};
+use wmall_proto::versions::Versioning;
 
 use super::context::Context;
 use crate::exit::Failure;
@@ -101,4 +102,20 @@ pub(crate) fn fields<'a>(all: impl IntoIterator<Item = (&'a str, String)>) -> St
 /// Returns the JSON name of an enum's variant.
 pub(crate) fn name_of(variant: impl serde::Serialize) -> String {
     serde_json::json!(variant).as_str().unwrap_or_default().into()
+}
+
+pub(crate) fn show_versioning(versioning: Versioning) -> String {
+    match versioning {
+        Versioning::Off => "off".into(),
+        Versioning::Enabled => "enabled".into(),
+        Versioning::Suspended => "suspended".into(),
+        Versioning::Locking(None) => "with locks".into(),
+        Versioning::Locking(Some(default)) => {
+            format!(
+                "with locks, {} for {}",
+                default.mode.as_str(),
+                wmall_proto::health::span(default.period_ms)
+            )
+        }
+    }
 }

@@ -19,7 +19,7 @@ use wmall_proto::job::JobView;
 use wmall_proto::layout::LayoutView;
 use wmall_proto::pool::Pool;
 use wmall_proto::rpc::SnapshotInfo;
-use wmall_proto::status::{ClusterStatus, DrainView, MemberStatus, NodeStatus, StopView};
+use wmall_proto::status::{DrainView, MemberStatus, NodeStatus, StopView};
 use wmall_runtime::config::Setting;
 use wmall_runtime::logging::LogLine;
 
@@ -122,6 +122,8 @@ fn of_store(all: &mut Outputs) {
     all.add::<Vec<ObjectEntry>>(&["ls"]);
     all.add::<Vec<TrashEntry>>(&["ls"]);
     all.add::<Vec<ListEntry>>(&["ls"]);
+    all.add::<Vec<wmall_proto::versions::VersionEntry>>(&["ls"]);
+    all.add::<Vec<wmall_proto::sharing::Right>>(&["bucket rights ls"]);
     all.add::<tree::TransferSummary>(&["put", "get", "rm", "sync", "undelete"]);
     all.add::<Vec<tree::PlannedChange>>(&["rm", "sync", "undelete"]);
     all.add::<Vec<Pool>>(&["pool ls"]);
@@ -133,7 +135,7 @@ fn of_store(all: &mut Outputs) {
 }
 
 fn of_operators(all: &mut Outputs) {
-    all.add::<ClusterStatus>(&["status"]);
+    all.add::<super::cluster::status::ShownStatus>(&["status"]);
     all.add::<Vec<Finding>>(&["health"]);
     all.add::<Vec<doctor::Check>>(&["doctor"]);
     all.add::<Vec<String>>(&["dashboard"]);

@@ -2,6 +2,8 @@
 
 use s3s::{S3Request, S3Response, S3Result, dto, s3_error};
 use wmall_proto::pool::{Bucket, BucketRules};
+use wmall_proto::sharing::Setting;
+use wmall_proto::versions::Versioning;
 use wmall_proto::{BucketName, ErrorCode};
 
 use crate::attributes::time;
@@ -15,12 +17,8 @@ pub(super) async fn create_bucket(
     request: S3Request<dto::CreateBucketInput>,
 ) -> S3Result<S3Response<dto::CreateBucketOutput>> {
     let (input, region) = (request.input, &call.gateway.region);
-    if input.acl.is_some_and(|acl| acl.as_str() != "private") {
-        return Err(s3_error!(
-            NotImplemented,
-            "bucket ACLs are not supported; use `wmall bucket set --public`"
-        ));
-    }
+    let is_public = input.acl.map_or(Ok(false), |acl| super::write::is_public_acl(acl.as_str()))?;
+    let is_locking = input.object_lock_enabled_for_bucket == Some(true);
     let wanted =
         input.create_bucket_configuration.and_then(|configuration| configuration.location_constraint);
     if wanted.is_some_and(|wanted| !wanted.as_str().is_empty() && wanted.as_str() != region) {
@@ -28,17 +26,37 @@ pub(super) async fn create_bucket(
     }
     let name = bucket_name(&input.bucket)?;
     // Tools create their bucket before each upload, also with a key that may only write to it.
-    if call.client().is_public(name.clone()).await.is_err() {
+    let existing = call.client().is_public(name.clone()).await;
+    if existing.as_ref().is_err_and(|error| error.code() == ErrorCode::Denied) {
+        return Err(s3_error!(BucketAlreadyExists, "the bucket exists, and the key has no access to it"));
+    } else if existing.is_err() {
         if !s3s::path::check_bucket_name(&input.bucket)
             || [".-", "-."].iter().any(|bad| input.bucket.contains(bad))
         {
             return Err(s3_error!(InvalidBucketName, "a new bucket's name must follow the rules of S3"));
         }
-        call.client().create_bucket(name, None, BucketRules::default()).await.s3()?;
-    } else if call.client().bucket(name).await.s3().map(|_| region != DEFAULT_REGION)? {
+        call.client().create_bucket(name.clone(), None, BucketRules::default()).await.s3()?;
+        if let Err(error) = set_up(call, &name, is_public, is_locking).await {
+            // A retry must not find a bucket that lacks its settings.
+            let _ = call.client().remove_bucket(name, false).await;
+            return Err(error);
+        }
+    } else if region != DEFAULT_REGION || is_locking || is_public && !existing.s3()? {
         return Err(s3_error!(BucketAlreadyOwnedByYou, "the bucket already exists"));
     }
     Ok(S3Response::new(dto::CreateBucketOutput { location: Some(format!("/{}", input.bucket)) }))
+}
+
+async fn set_up(call: &Call, name: &BucketName, is_public: bool, is_locking: bool) -> S3Result {
+    if is_locking {
+        for step in [Versioning::Enabled, Versioning::Locking(None)] {
+            call.client().configure(name.clone(), Setting::Versioning(step)).await.s3()?;
+        }
+    }
+    if is_public {
+        call.client().set_public(name.clone(), true).await.s3()?;
+    }
+    Ok(())
 }
 
 pub(super) async fn delete_bucket(
@@ -100,12 +118,10 @@ pub(super) async fn list_buckets(
         creation_date: Some(time(bucket.created_ms).into()),
         bucket_region: None,
     };
-    let user = call.session.get().map(|session| session.grant.user.to_string());
-    let owner = Some(dto::Owner { display_name: user.clone(), id: user });
     Ok(S3Response::new(dto::ListBucketsOutput {
         buckets: Some(buckets.into_iter().take(limit).map(entry).collect()),
         continuation_token,
-        owner,
+        owner: call.owner(),
         prefix,
     }))
 }

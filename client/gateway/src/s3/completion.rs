@@ -1,34 +1,31 @@
 //! Completes a multipart upload: checks the listed parts, and commits the object from them.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::time::Duration;
 
 use data_encoding::BASE64;
-use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
+use futures_util::{StreamExt, TryStreamExt, stream};
 use s3s::crypto::{Checksum, Md5};
 use s3s::dto::ETag;
 use s3s::{S3ErrorCode, S3Request, S3Response, S3Result, dto, s3_error};
-use wmall_client_store::Source;
 use wmall_proto::FileId;
-use wmall_proto::attributes::{Attributes, Part, Purpose};
+use wmall_proto::attributes::{Attributes, Multipart, Part, Purpose};
 use wmall_proto::ids::{parse_hex, to_hex};
+use wmall_proto::versions::{VersionOutcome, VersionRef};
 
 use super::multipart::{KIND, Upload, algorithm_of, with_checksum};
 use super::write;
-use crate::attributes::{self, write_headers};
 use crate::conditions::header;
+use crate::content::SourceFile;
 use crate::context::Call;
 use crate::digests::{self, PREFIX};
 use crate::error::IntoS3;
+use crate::{attributes, properties};
 
 /// Minimum size of every part but the last, in bytes.
 const MIN_PART_BYTES: u64 = 5 << 20;
 const MAX_OBJECT_BYTES: u64 = 5 << 40;
 /// Number of manifests of parts that are fetched concurrently.
 const CONCURRENT_MANIFESTS: usize = 16;
-/// After this time the response begins with white space, which keeps the client waiting. An error is then in its body.
-const KEEP_ALIVE_AFTER: Duration = Duration::from_secs(12);
 
 /// Returns the upload's attributes and the parts that the request lists.
 async fn chosen_parts(
@@ -82,16 +79,15 @@ async fn assemble(
     listed: &[dto::CompletedPart],
     etag: &str,
     headers: &http::HeaderMap,
-) -> S3Result<(FileId, Attributes)> {
+) -> S3Result<(FileId, VersionOutcome, Attributes)> {
     let (mut stored, parts) = chosen_parts(call, upload, listed).await?;
     let (algorithm, full) =
         (algorithm_of(&stored)?, attributes::get(&stored, KIND).as_deref() == Some("FULL_OBJECT"));
     let part_sum = |part: &Part| {
         Some((BASE64.decode(attributes::checksum(&part.attributes)?.1.as_bytes()).ok()?, part.size))
     };
-    let sum = algorithm.and_then(|name| {
-        Some((name, digests::combine(name, full, &parts.iter().map(part_sum).collect::<Option<Vec<_>>>()?)?))
-    });
+    let sums = algorithm.and_then(|_| parts.iter().map(part_sum).collect::<Option<Vec<_>>>());
+    let sum = algorithm.and_then(|name| Some((name, digests::combine(name, full, sums.as_ref()?)?)));
     for name in digests::ALGORITHMS {
         // A composite checksum may be given without the number of parts.
         let agrees = |given: &str| {
@@ -111,6 +107,15 @@ async fn assemble(
         ));
     }
     stored.headers.retain(|(name, _)| !name.starts_with(PREFIX));
+    let mut initial = http::HeaderMap::new();
+    stored
+        .headers
+        .extract_if(.., |(name, _)| properties::HEADERS.contains(&name.as_str()))
+        .for_each(|(name, value)| attributes::set(&mut initial, &name, value));
+    let mut properties = properties::from_request(&initial)?;
+    properties.parts = crate::parts::encode(&parts, &sums.unwrap_or_default());
+    // The retention may have ended during the upload.
+    properties.lock.retention.take_if(|retention| !retention.binds(wmall_runtime::clock::now_ms(), false));
     stored.etag = etag.into();
     attributes::add_checksum(&mut stored, sum);
     if size > MAX_OBJECT_BYTES {
@@ -121,54 +126,56 @@ async fn assemble(
     let options = write::options(&upload.to, write::condition(call, &upload.to, headers).await?);
     let keys = call.client().seal_keys(&upload.to.0).await.s3()?;
     // A part is in the bucket's pool, even if its file was first stored in another.
-    let fetch = async |Part { file, attributes, .. }| {
-        let file = call.client().manifest(&Source::File(file)).await.s3()?.0.into();
-        let keys = keys.clone().map(|keys| keys.for_object(Some(&attributes)));
-        Ok::<_, s3s::S3Error>(write::SourceFile { file, pool: None, keys })
+    let pool = call.client().bucket(upload.to.0.clone()).await.s3()?.pool;
+    call.is_long.notify_one();
+    let fetch = async |part: Part| {
+        let multipart = Multipart { name: upload.to.1.clone(), id: upload.id };
+        let file = call.client().part_manifest(upload.to.0.clone(), multipart, &part).await.s3()?.into();
+        S3Result::<_>::Ok(SourceFile {
+            file,
+            pool,
+            keys: keys.clone().map(|keys| keys.for_object(Some(&part.attributes))),
+        })
     };
     let fetches: Vec<_> = parts.into_iter().map(fetch).collect();
     let files: Vec<_> = stream::iter(fetches).buffered(CONCURRENT_MANIFESTS).try_collect().await?;
-    Ok((write::concatenate(call, options, &files, (Purpose::Completion(upload.id), &stored)).await?, stored))
+    let (file, version) =
+        write::concatenate(call, options, &files, Purpose::Completion(upload.id), &stored, properties)
+            .await?;
+    Ok((file, version, stored))
 }
 
 pub(super) async fn complete_multipart_upload(
-    call: &Arc<Call>,
-    request: S3Request<dto::CompleteMultipartUploadInput>,
-) -> S3Result<S3Response<dto::CompleteMultipartUploadOutput>> {
-    let call = call.clone();
-    let mut completing = async move { complete(&call, request).await }.boxed();
-    tokio::time::timeout(KEEP_ALIVE_AFTER, &mut completing).await.unwrap_or_else(|_| {
-        let future = Some(completing.map(|response| Ok(response?.output)).boxed());
-        Ok(S3Response::new(dto::CompleteMultipartUploadOutput { future, ..Default::default() }))
-    })
-}
-
-async fn complete(
     call: &Call,
     request: S3Request<dto::CompleteMultipartUploadInput>,
 ) -> S3Result<S3Response<dto::CompleteMultipartUploadOutput>> {
     let S3Request { input, headers, .. } = request;
     let upload = Upload::of(&input.bucket, &input.key, &input.upload_id)?;
-    write::admit(call, &upload.to.0, &headers).await?;
+    write::admit(call, &upload.to, header(&headers, "x-amz-acl")).await?;
     let listed = input.multipart_upload.and_then(|upload| upload.parts).filter(|parts| !parts.is_empty());
     let listed = listed.ok_or_else(|| s3_error!(MalformedXML, "the request lists no parts"))?;
     let md5s: Vec<[u8; 16]> =
         listed.iter().filter_map(|part| parse_hex(part.e_tag.as_ref()?.value())).collect();
     let etag = format!("{}-{}", to_hex(&Md5::checksum(md5s.as_flattened())), listed.len());
-    let (file, stored) = match assemble(call, &upload, &listed, &etag, &headers).await {
+    let (file, version, stored) = match assemble(call, &upload, &listed, &etag, &headers).await {
         // A client that lost the response repeats the request.
         Err(error) if *error.code() == S3ErrorCode::NoSuchUpload => {
-            let object = call.client().describe(&upload.to.0, &upload.to.1).await.ok();
-            object
-                .and_then(|object| {
-                    Some((object.record.file, object.attributes.filter(|stored| stored.etag == etag)?))
-                })
-                .ok_or(error)?
+            let Ok((object, info)) =
+                call.version(&VersionRef::latest(&upload.to.0, &upload.to.1), false).await
+            else {
+                return Err(error);
+            };
+            let version = VersionOutcome { id: info.id, is_marker: false, expiry: info.expiry };
+            (
+                object.record.file,
+                version,
+                object.attributes.filter(|stored| stored.etag == etag).ok_or(error)?,
+            )
         }
         result => result?,
     };
     let output = dto::CompleteMultipartUploadOutput {
-        location: Some(crate::presign::encode_path(&format!("/{}/{}", input.bucket, input.key))),
+        location: Some(call.location(&headers, &input.bucket, &input.key)),
         bucket: Some(input.bucket),
         key: Some(input.key),
         e_tag: Some(ETag::Strong(etag)),
@@ -177,6 +184,6 @@ async fn complete(
     };
     Ok(S3Response::with_headers(
         with_checksum!(attributes::checksum(&stored), output),
-        write_headers(file, &stored),
+        write::headers(file, &version, &stored),
     ))
 }

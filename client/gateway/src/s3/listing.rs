@@ -4,13 +4,15 @@ use percent_encoding::percent_decode_str;
 use s3s::dto::ETag;
 use s3s::{S3Request, S3Response, S3Result, dto, s3_error};
 use wmall_proto::attributes::Multipart;
-use wmall_proto::file::{ListEntry, common_prefix};
+use wmall_proto::file::common_prefix;
+use wmall_proto::versions::{VersionEntry, VersionId, VersionKind, VersionListing};
 use wmall_proto::{ObjectName, UploadId};
 
 use crate::attributes::{etag, time};
 use crate::context::{Call, bucket_name};
 use crate::error::IntoS3;
 use crate::presign::encode_path;
+use crate::properties::storage_class;
 
 const MAX_KEYS: i32 = 1000;
 
@@ -20,14 +22,33 @@ struct Listing {
     delimiter: String,
     limit: i32,
     url_encoded: bool,
+    owner: Option<dto::Owner>,
+    with_history: bool,
+    after_version: Option<VersionId>,
 }
 
 #[derive(Default)]
 struct Page {
-    objects: Vec<dto::Object>,
+    versions: Vec<dto::ObjectVersion>,
+    markers: Vec<dto::DeleteMarkerEntry>,
     prefixes: Vec<dto::CommonPrefix>,
     /// The last name, not encoded, if more follow.
     next: Option<String>,
+    next_version: Option<String>,
+}
+
+fn objects(versions: Vec<dto::ObjectVersion>) -> Vec<dto::Object> {
+    let object =
+        |dto::ObjectVersion { key, e_tag, last_modified, size, owner, storage_class, .. }| dto::Object {
+            key,
+            e_tag,
+            last_modified,
+            size,
+            owner,
+            storage_class: storage_class.map(|class| class.as_str().to_string().into()),
+            ..Default::default()
+        };
+    versions.into_iter().map(object).collect()
 }
 
 /// Returns the longest start of a marker that is a valid name. Clients send any text.
@@ -54,6 +75,9 @@ impl Listing {
             delimiter: delimiter.unwrap_or_default(),
             limit,
             url_encoded: encoding.is_some(),
+            owner: None,
+            with_history: false,
+            after_version: None,
         })
     }
 
@@ -66,32 +90,52 @@ impl Listing {
     }
 
     async fn page(&self, call: &Call, bucket: &str, marker: &str) -> S3Result<Page> {
-        let listing = call.client().list_tagged(
-            bucket_name(bucket)?,
-            (&self.prefix, &self.delimiter),
-            cursor(marker),
-            self.limit as u32,
-        );
-        let (entries, more) = listing.await.s3()?;
-        if self.limit == 0 {
-            return Ok(Page::default());
-        }
+        let listing = VersionListing {
+            bucket: bucket_name(bucket)?,
+            prefix: self.prefix.clone(),
+            delimiter: self.delimiter.clone(),
+            after: cursor(marker),
+            after_version: self.after_version,
+            with_history: self.with_history,
+            limit: self.limit as u32,
+        };
+        let (mut entries, more) = call.client().versions(listing).await.s3()?;
+        entries.truncate(self.limit as usize);
+        let last = entries.last().filter(|_| more);
         let mut page = Page {
-            next: entries.last().filter(|_| more).map(|(entry, _)| entry.name().to_string()),
+            next: last.map(|last| last.name.to_string()),
+            next_version: last.map(|last| last.version.to_string()),
             ..Page::default()
         };
-        for (entry, stored) in entries.into_iter().filter(|(entry, _)| entry.name().as_str() > marker) {
-            let name = Some(self.show(entry.name().as_str()));
-            match entry {
-                ListEntry::Prefix { .. } => page.prefixes.push(dto::CommonPrefix { prefix: name }),
-                ListEntry::Object(object) => page.objects.push(dto::Object {
-                    key: name,
-                    e_tag: Some(ETag::Strong(etag(stored, object.record.file))),
-                    last_modified: Some(time(object.record.modified_ms).into()),
-                    size: Some(object.record.size as i64),
-                    storage_class: Some(dto::ObjectStorageClass::from_static("STANDARD")),
-                    ..Default::default()
+        for VersionEntry { name, version, is_latest, kind } in
+            entries.into_iter().filter(|entry| entry.name.as_str() >= marker)
+        {
+            let key = Some(self.show(name.as_str()));
+            let version_id = Some(version.to_string());
+            let is_latest = Some(is_latest);
+            let owner = self.owner.clone();
+            match kind {
+                VersionKind::Prefix => page.prefixes.push(dto::CommonPrefix { prefix: key }),
+                VersionKind::DeleteMarker { modified_ms } => page.markers.push(dto::DeleteMarkerEntry {
+                    is_latest,
+                    key,
+                    last_modified: Some(time(modified_ms).into()),
+                    owner,
+                    version_id,
                 }),
+                VersionKind::Object { record, etag: stored, moved_to, .. } => {
+                    page.versions.push(dto::ObjectVersion {
+                        key,
+                        version_id,
+                        is_latest,
+                        owner,
+                        e_tag: Some(ETag::Strong(etag(stored, record.file))),
+                        last_modified: Some(time(record.modified_ms).into()),
+                        size: Some(record.size as i64),
+                        storage_class: Some(storage_class(moved_to.as_ref()).into()),
+                        ..Default::default()
+                    })
+                }
             }
         }
         Ok(page)
@@ -104,6 +148,7 @@ pub(super) async fn list_objects(
 ) -> S3Result<S3Response<dto::ListObjectsOutput>> {
     let input = request.input;
     let listing = Listing::new(input.prefix, input.delimiter, input.max_keys, input.encoding_type.as_ref())?;
+    let listing = Listing { owner: call.owner(), ..listing };
     let marker = input.marker.unwrap_or_default();
     let page = listing.page(call, &input.bucket, &marker).await?;
     Ok(S3Response::new(dto::ListObjectsOutput {
@@ -113,7 +158,7 @@ pub(super) async fn list_objects(
         marker: Some(listing.show(&marker)),
         max_keys: Some(listing.limit),
         is_truncated: Some(page.next.is_some()),
-        contents: Some(page.objects),
+        contents: Some(objects(page.versions)),
         common_prefixes: Some(page.prefixes),
         delimiter: listing.shown_delimiter(),
         next_marker: page.next.map(|name| listing.show(&name)),
@@ -128,6 +173,7 @@ pub(super) async fn list_objects_v2(
 ) -> S3Result<S3Response<dto::ListObjectsV2Output>> {
     let input = request.input;
     let listing = Listing::new(input.prefix, input.delimiter, input.max_keys, input.encoding_type.as_ref())?;
+    let listing = Listing { owner: call.owner().filter(|_| input.fetch_owner == Some(true)), ..listing };
     let token = input.continuation_token.as_deref().filter(|token| !token.is_empty());
     let marker = token
         .map(|token| percent_decode_str(token).decode_utf8_lossy().into_owned())
@@ -137,11 +183,11 @@ pub(super) async fn list_objects_v2(
         name: Some(input.bucket),
         prefix: Some(listing.show(&listing.prefix)),
         max_keys: Some(listing.limit),
-        key_count: Some((page.objects.len() + page.prefixes.len()) as i32),
+        key_count: Some((page.versions.len() + page.prefixes.len()) as i32),
         continuation_token: input.continuation_token,
         is_truncated: Some(page.next.is_some()),
         next_continuation_token: page.next.as_deref().map(encode_path),
-        contents: Some(page.objects),
+        contents: Some(objects(page.versions)),
         common_prefixes: Some(page.prefixes),
         delimiter: listing.shown_delimiter(),
         encoding_type: input.encoding_type,
@@ -156,26 +202,23 @@ pub(super) async fn list_object_versions(
 ) -> S3Result<S3Response<dto::ListObjectVersionsOutput>> {
     let input = request.input;
     let listing = Listing::new(input.prefix, input.delimiter, input.max_keys, input.encoding_type.as_ref())?;
+    let after_version =
+        input.version_id_marker.as_deref().filter(|id| !id.is_empty()).map(str::parse).transpose();
+    let after_version = after_version.map_err(|why| s3_error!(InvalidArgument, "{why}"))?;
+    let listing = Listing { owner: call.owner(), with_history: true, after_version, ..listing };
     let marker = input.key_marker.unwrap_or_default();
     let page = listing.page(call, &input.bucket, &marker).await?;
-    let version = |dto::Object { key, e_tag, last_modified, size, .. }| dto::ObjectVersion {
-        key,
-        e_tag,
-        last_modified,
-        size,
-        is_latest: Some(true),
-        version_id: Some("null".into()),
-        ..Default::default()
-    };
     Ok(S3Response::new(dto::ListObjectVersionsOutput {
         name: Some(input.bucket),
         prefix: Some(listing.show(&listing.prefix)),
         key_marker: Some(listing.show(&marker)),
         max_keys: Some(listing.limit),
         is_truncated: Some(page.next.is_some()),
-        next_version_id_marker: page.next.is_some().then(|| "null".into()),
+        next_version_id_marker: page.next_version,
+        version_id_marker: input.version_id_marker,
+        delete_markers: Some(page.markers),
         next_key_marker: page.next.map(|name| listing.show(&name)),
-        versions: Some(page.objects.into_iter().map(version).collect()),
+        versions: Some(page.versions),
         common_prefixes: Some(page.prefixes),
         delimiter: listing.shown_delimiter(),
         encoding_type: input.encoding_type,

@@ -8,13 +8,15 @@ use wmall_proto::attributes::{Attributes, MAX_PART_NUMBER, Multipart, Part, Purp
 use wmall_proto::ids::to_hex;
 use wmall_proto::rpc::Condition;
 
-use super::write::{self, MAX_PUT_BYTES, Place, WRITER_BYTES};
+use super::intake::{self, MAX_PUT_BYTES};
+use super::write::{self, Place};
 use crate::attributes::{self, time, write_headers};
 use crate::conditions::{header, parse_range};
 use crate::content::Budget;
 use crate::context::{Call, place};
 use crate::digests::{self, Digests};
 use crate::error::IntoS3;
+use crate::properties;
 
 /// Headers under which an upload stores its checksum settings.
 const ALGORITHM: &str = "x-amz-checksum-algorithm";
@@ -69,7 +71,7 @@ impl Upload {
         let number = number.ok_or_else(|| {
             s3_error!(InvalidArgument, "the part number must be between 1 and {MAX_PART_NUMBER}")
         })?;
-        write::admit(call, &self.to.0, &http::HeaderMap::new()).await?;
+        write::admit(call, &self.to, None).await?;
         Ok((Purpose::Part(self.id, number), algorithm_of(&self.parts(call, MAX_PART_NUMBER, 1).await?.0)?))
     }
 }
@@ -84,7 +86,13 @@ pub(super) async fn create_multipart_upload(
 ) -> S3Result<S3Response<dto::CreateMultipartUploadOutput>> {
     let S3Request { input, headers, .. } = request;
     let (to, mut stored) = (place(&input.bucket, &input.key)?, attributes::from_request(&headers)?);
-    write::admit(call, &to.0, &headers).await?;
+    write::admit_object(call, &to, &headers).await?;
+    // The completion reads the tags and the lock from these.
+    stored.headers.extend(
+        properties::HEADERS
+            .into_iter()
+            .filter_map(|name| Some((name.into(), headers.get(name)?.as_bytes().into()))),
+    );
     let mut output = dto::CreateMultipartUploadOutput {
         bucket: Some(input.bucket),
         key: Some(input.key),
@@ -118,13 +126,13 @@ pub(super) async fn upload_part(
     let upload = Upload::of(&input.bucket, &input.key, &input.upload_id)?;
     let (purpose, algorithm) = upload.admit_part(call, input.part_number).await?;
     let options = write::options(&upload.to, Condition::None);
-    let (writer, etag, sum) =
-        write::receive(call, options, (&headers, input.body, trailing_headers), algorithm).await?;
-    let mut stored = Attributes { etag: etag.clone(), headers: Vec::new() };
-    attributes::add_checksum(&mut stored, sum);
-    let file = writer.finish(purpose, stored.clone()).await.s3()?.id;
+    let mut stored = Attributes::default();
+    let received =
+        intake::receive(call, options, (&headers, input.body, trailing_headers), algorithm, &mut stored)
+            .await?;
+    let file = received.writer.finish(purpose, stored.clone()).await.s3()?.id;
     Ok(S3Response::with_headers(
-        dto::UploadPartOutput { e_tag: Some(ETag::Strong(etag)), ..Default::default() },
+        dto::UploadPartOutput { e_tag: Some(ETag::Strong(stored.etag.clone())), ..Default::default() },
         write_headers(file, &stored),
     ))
 }
@@ -149,21 +157,11 @@ pub(super) async fn upload_part_copy(
     if range.end - range.start > MAX_PUT_BYTES {
         return Err(s3_error!(EntityTooLarge, "a part can have at most 5 GiB"));
     }
-    call.reserve(WRITER_BYTES + u64::from(source.manifest.chunk_size())).await?;
-    let (none, mut writer) = (
-        http::HeaderMap::new(),
-        call.client().writer(write::options(&upload.to, Condition::None)).await.s3()?,
-    );
-    let (mut digests, mut parts) = (
-        Digests::new(&none, algorithm)?,
-        call.gateway.content.stream(
-            call.client(),
-            (source.manifest, source.keys),
-            source.pool,
-            range,
-            Budget::Reserved,
-        ),
-    );
+    write::begin_copy(call, &[source.source()]).await?;
+    let none = http::HeaderMap::new();
+    let mut writer = call.client().writer(write::options(&upload.to, Condition::None)).await.s3()?;
+    let mut digests = Digests::new(&none, algorithm)?;
+    let mut parts = call.stream(source.source(), range, Budget::Reserved)?;
     while let Some(bytes) = parts.next().await.transpose()? {
         digests.update(&bytes);
         writer.write(&bytes).await.s3()?;
@@ -178,6 +176,7 @@ pub(super) async fn upload_part_copy(
         ..Default::default()
     };
     Ok(S3Response::new(dto::UploadPartCopyOutput {
+        copy_source_version_id: source.info.id.map(|id| id.to_string()),
         copy_part_result: Some(with_checksum!(sum, result)),
         ..Default::default()
     }))

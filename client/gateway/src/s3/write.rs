@@ -1,68 +1,126 @@
-//! The steps that all writes share: admission, conditions, receiving a body, and reading a source.
-
-use std::sync::Arc;
+//! The steps that all writes share: admission, conditions, and reading a source.
 
 use futures_util::StreamExt;
 use http::HeaderMap;
-use s3s::dto::{CopySource, StreamingBlob};
-use s3s::{S3Result, TrailingHeaders, s3_error};
-use wmall_client_store::{ObjectWriter, PutOptions, SealKeys};
-use wmall_manifest::Manifest;
+use s3s::dto::CopySource;
+use s3s::{S3Result, s3_error};
+use wmall_client_store::PutOptions;
 use wmall_proto::attributes::{Attributes, Purpose};
 use wmall_proto::identity::Access;
-use wmall_proto::ids::to_hex;
 use wmall_proto::rpc::Condition;
-use wmall_proto::{BucketName, ErrorCode, FileId, ObjectName, PoolId};
+use wmall_proto::sharing::Permission;
+use wmall_proto::versions::{ObjectLock, Properties, VersionId, VersionOutcome, VersionRef, Versioning};
+use wmall_proto::{BucketName, ErrorCode, FileId, ObjectName};
 
-use crate::attributes::etag_of;
-use crate::aws_chunked::{buffer_bytes, is_chunked};
+use crate::attributes::{etag_of, write_headers};
 use crate::conditions::{Outcome, Validators, header};
-use crate::content::Budget;
-use crate::context::{Call, place};
-use crate::digests::{Digests, Sum};
-use crate::error::{IntoS3, sha256_mismatch};
+use crate::content::{Budget, SourceFile};
+use crate::context::{Call, version_ref};
+use crate::error::IntoS3;
 use crate::objects::Object;
+use crate::properties;
 
 pub(super) type Place = (BucketName, ObjectName);
 
-/// A stored file that a write copies.
-pub(super) struct SourceFile {
-    pub(super) file: Arc<Manifest>,
-    /// `None` for the destination's pool.
-    pub(super) pool: Option<PoolId>,
-    /// Set if the file is sealed.
-    pub(super) keys: Option<SealKeys>,
+/// Memory of a writer: the chunks in flight, and the one being filled.
+const WRITER_BYTES: u64 = 24 << 20;
+
+/// Returns whether a canned ACL lets anyone read.
+pub(super) fn is_public_acl(acl: &str) -> S3Result<bool> {
+    match acl {
+        "private" | "public-read" => Ok(acl != "private"),
+        "public-read-write" => Err(s3_error!(
+            AccessDenied,
+            "anonymous callers cannot be allowed to write; hand out presigned URLs"
+        )),
+        "authenticated-read" => Err(s3_error!(
+            AccessDenied,
+            "rights are for anyone or for named users; name the users in a bucket policy"
+        )),
+        "aws-exec-read" | "bucket-owner-read" | "log-delivery-write" => {
+            Err(s3_error!(NotImplemented, "the ACL {acl} is not supported"))
+        }
+        _ => Err(s3_error!(InvalidArgument, "{acl:?} is not a canned ACL")),
+    }
 }
 
-/// Maximum size of one `PutObject` or part, in bytes.
-pub(super) const MAX_PUT_BYTES: u64 = 5 << 30;
-/// Memory of a writer: the chunks in flight, and the one being filled.
-pub(super) const WRITER_BYTES: u64 = 24 << 20;
-
-/// Checks the scope and the ACL before any data is stored. The metadata nodes check the scope again at commit.
-pub(super) async fn admit(call: &Call, bucket: &BucketName, headers: &HeaderMap) -> S3Result {
-    if !call
-        .session
-        .get()
-        .is_some_and(|session| session.grant.scopes.iter().any(|s| s.allows(Some(bucket), Access::Write)))
+/// Checks the caller's right and the ACL before any data is stored. The metadata nodes check the right again at commit.
+pub(super) async fn admit(call: &Call, (bucket, name): &Place, acl: Option<&str>) -> S3Result {
+    if !call.has_scope(bucket, Access::Write)
+        && !call.client().permits(bucket, name, Permission::Write).await.s3()?
     {
-        return Err(s3_error!(AccessDenied, "this request requires the scope {bucket}:write"));
+        return Err(s3_error!(
+            AccessDenied,
+            "this request requires the scope {bucket}:write, or a right to write this name"
+        ));
     }
-    let Some(acl) = header(headers, "x-amz-acl").filter(|acl| *acl != "bucket-owner-full-control") else {
-        return Ok(());
-    };
-    match (acl, call.client().is_public(bucket.clone()).await.s3()?) {
-        ("public-read", true) | ("private", false) => Ok(()),
-        ("private", true) => Err(s3_error!(
+    let Some(acl) = acl.filter(|acl| *acl != "bucket-owner-full-control") else { return Ok(()) };
+    // As on Amazon S3, a private ACL does not override a policy. rclone sends one by default.
+    match is_public_acl(acl)? {
+        false if call.client().is_public(bucket.clone()).await.s3()? => Err(s3_error!(
             AccessDenied,
             "the bucket is public, so an object in it cannot be private; send public-read or no ACL"
         )),
-        ("public-read", false) => Err(s3_error!(
-            AccessDenied,
-            "public-read is accepted only in a public bucket; see `wmall bucket set --public`"
-        )),
-        _ => Err(s3_error!(NotImplemented, "the ACL {acl:?} is not supported")),
+        true if !call.gateway.sessions.anonymous.permits(bucket, name, Permission::Read).await.s3()? => {
+            Err(s3_error!(
+                AccessDenied,
+                "public-read is accepted only in a public bucket or under a public prefix; see `wmall bucket rights`"
+            ))
+        }
+        _ => Ok(()),
     }
+}
+
+/// Like [`admit`], and returns the tags and the lock of the new object.
+pub(super) async fn admit_object(call: &Call, to: &Place, headers: &HeaderMap) -> S3Result<Properties> {
+    admit(call, to, header(headers, "x-amz-acl")).await?;
+    let properties = properties::from_request(headers)?;
+    if properties.lock != ObjectLock::default() {
+        check_locking(call, &to.0).await?;
+        if !call.has_scope(&to.0, Access::Write) {
+            return Err(s3_error!(AccessDenied, "locking an object requires the scope {}:write", to.0));
+        }
+        if properties
+            .lock
+            .retention
+            .is_some_and(|retention| !retention.binds(wmall_runtime::clock::now_ms(), false))
+        {
+            return Err(s3_error!(InvalidArgument, "the retention must end in the future"));
+        }
+    }
+    Ok(properties)
+}
+
+pub(super) async fn check_locking(call: &Call, bucket: &BucketName) -> S3Result {
+    match call.client().versioning(bucket.clone()).await.s3()? {
+        Versioning::Locking(_) => Ok(()),
+        _ => Err(s3_error!(InvalidRequest, "the bucket has no Object Lock configuration")),
+    }
+}
+
+/// Returns whether a request asks to bypass governance, and may.
+pub(super) fn bypasses(call: &Call, bucket: &BucketName, asked: Option<bool>) -> bool {
+    asked == Some(true) && call.has_scope(bucket, Access::Admin)
+}
+
+/// Returns the headers of the response to a write.
+pub(super) fn headers(file: FileId, version: &VersionOutcome, stored: &Attributes) -> HeaderMap {
+    let mut headers = write_headers(file, stored);
+    properties::add_version(
+        &mut headers,
+        version.id.filter(|id| *id != VersionId::Null),
+        version.expiry.as_ref(),
+    );
+    headers
+}
+
+/// Reserves the memory for copying from `files`, which may take long.
+pub(super) async fn begin_copy(call: &Call, files: &[SourceFile]) -> S3Result {
+    let size: u64 = files.iter().map(|source| source.file.size()).sum();
+    let chunk = files.iter().map(|source| u64::from(source.file.chunk_size())).max().unwrap_or(0);
+    call.reserve((4 * size + (64 << 10)).min(WRITER_BYTES) + chunk.min(size)).await?;
+    call.is_long.notify_one();
+    Ok(())
 }
 
 /// Translates `If-Match` and `If-None-Match` into a condition that the commit checks atomically.
@@ -96,66 +154,17 @@ pub(super) fn options(place: &Place, condition: Condition) -> PutOptions {
     PutOptions { object: Some(place.clone()), condition, ..PutOptions::default() }
 }
 
-/// Writes a request body, and verifies its length and digests. Returns the writer, the ETag and the checksum.
-pub(super) async fn receive(
-    call: &Call,
-    options: PutOptions,
-    (headers, body, trailers): (&HeaderMap, Option<StreamingBlob>, Option<TrailingHeaders>),
-    algorithm: Option<&'static str>,
-) -> S3Result<(ObjectWriter, String, Option<Sum>)> {
-    let name = if is_chunked(headers) { "x-amz-decoded-content-length" } else { "content-length" };
-    let length = header(headers, name).and_then(|length| length.parse::<u64>().ok());
-    let length = length.ok_or_else(|| s3_error!(MissingContentLength, "the header {name} is required"))?;
-    if length > MAX_PUT_BYTES {
-        return Err(s3_error!(EntityTooLarge, "one request can carry at most 5 GiB; use a multipart upload"));
-    }
-    let mut digests = Digests::new(headers, algorithm)?;
-
-    call.reserve((2 * length + (64 << 10)).min(WRITER_BYTES) + buffer_bytes(headers).min(length)).await?;
-    let (mut writer, mut received) = (call.client().writer(options).await.s3()?, 0);
-    let mut body = body.unwrap_or_else(|| s3s::Body::empty().into());
-    while received <= length
-        && let Some(bytes) = body.next().await
-    {
-        // The error types of `s3s` are private.
-        let bytes = bytes.map_err(|error| match error.to_string() {
-            text if text.contains("Sha256Mismatch") => sha256_mismatch(),
-            text if text.contains("SignatureMismatch") => {
-                s3_error!(SignatureDoesNotMatch, "a chunk's signature is wrong")
-            }
-            _ => s3_error!(IncompleteBody, "the body is truncated or malformed"),
-        })?;
-        received += bytes.len() as u64;
-        digests.update(&bytes);
-        writer.write(&bytes).await.s3()?;
-    }
-    if received != length {
-        return Err(s3_error!(IncompleteBody, "the body does not have the {length} bytes of {name}"));
-    }
-    let (md5, sum) = digests.finish(&trailers.and_then(|trailers| trailers.take()).unwrap_or_default())?;
-    Ok((writer, to_hex(&md5), sum))
-}
-
 /// Looks up the source of a copy, and checks its conditions.
 pub(super) async fn source(
     call: &Call,
     source: &CopySource,
     headers: &HeaderMap,
-) -> S3Result<(Place, Object)> {
-    let from = match source {
-        CopySource::Bucket { bucket, key, version_id }
-            if version_id.as_deref().is_none_or(|id| id == "null") =>
-        {
-            place(bucket, key)?
-        }
-        _ => {
-            return Err(s3_error!(
-                NotImplemented,
-                "the source of a copy must be BUCKET/KEY, without a version"
-            ));
-        }
+) -> S3Result<(VersionRef, Object)> {
+    let CopySource::Bucket { bucket, key, version_id } = source else {
+        return Err(s3_error!(NotImplemented, "the source of a copy must be BUCKET/KEY"));
     };
-    let object = call.object(&from).await?;
+    let from = version_ref(bucket, key, version_id.as_deref())?;
+    let object = call.object(&from, true).await?;
     let validators = Validators {
         etag: &etag_of(object.attributes.as_ref(), object.record.file),
         modified_ms: object.record.modified_ms,
@@ -171,33 +180,29 @@ pub(super) async fn concatenate(
     call: &Call,
     options: PutOptions,
     files: &[SourceFile],
-    (purpose, stored): (Purpose, &Attributes),
-) -> S3Result<FileId> {
-    call.reserve(
-        WRITER_BYTES + files.iter().map(|source| u64::from(source.file.chunk_size())).max().unwrap_or(0),
-    )
-    .await?;
+    purpose: Purpose,
+    stored: &Attributes,
+    properties: Properties,
+) -> S3Result<(FileId, VersionOutcome)> {
+    begin_copy(call, files).await?;
     let mut may_share = files.iter().all(|source| source.keys.is_none());
     loop {
         let mut writer = call.client().writer(options.clone()).await.s3()?;
-        for (number, SourceFile { file, pool, keys }) in files.iter().enumerate() {
-            let (pool, is_last) = (pool.unwrap_or(writer.pool()), number + 1 == files.len());
-            let shared = if may_share { writer.share(file, pool, is_last).await.s3()? } else { 0 };
-            let mut parts = call.gateway.content.stream(
-                call.client(),
-                (file.clone(), keys.clone()),
-                pool,
-                shared..file.size(),
-                Budget::Reserved,
-            );
+        for (number, source) in files.iter().enumerate() {
+            let shared = if may_share {
+                writer.share(&source.file, source.pool, number + 1 == files.len()).await.s3()?
+            } else {
+                0
+            };
+            let mut parts = call.stream(source.clone(), shared..source.file.size(), Budget::Reserved)?;
             while let Some(bytes) = parts.next().await {
                 writer.write(&bytes?).await.s3()?;
             }
         }
-        match writer.finish(purpose, stored.clone()).await {
+        match writer.finish_version(purpose, stored.clone(), properties.clone()).await {
             // A shared chunk has too few pieces left for a commit, but may still be readable.
             Err(error) if may_share && error.code() == ErrorCode::UploadFenced => may_share = false,
-            result => return Ok(result.s3()?.id),
+            result => return result.map(|(summary, version)| (summary.id, version)).s3(),
         }
     }
 }

@@ -5,10 +5,11 @@ use std::time::{Duration, Instant};
 
 use wmall_proto::rpc::batch::{MAX_PIECE_BYTES, ResolvedObject, Write};
 use wmall_proto::rpc::{MetadataRequest, Query, QueryReply, Request, Response};
+use wmall_proto::versions::{FoundVersion, VersionId, VersionInfo, VersionRef};
 use wmall_proto::{BucketName, ErrorCode, ObjectName, RpcError};
 use wmall_transport::Refused;
 
-use crate::combiner::{Caller, Joined};
+use crate::combiner::{Caller, Combiner, Joined};
 use crate::queues::{Attempt, Name, Resolved};
 use crate::store::{ClientInner, EndsWait, unexpected};
 
@@ -71,6 +72,34 @@ impl ClientInner {
         }
     }
 
+    /// Like [`Self::resolve`], for a version. Below feature level 7, every object has only the version `null`.
+    pub(crate) async fn inspect(
+        self: &Arc<Self>,
+        wanted: &VersionRef,
+        with_parts: bool,
+    ) -> Result<FoundVersion, RpcError> {
+        if !self.supports_versions().await? {
+            let found = Box::pin(self.resolve(&wanted.bucket, &wanted.name, true)).await?;
+            return match wanted.version {
+                Some(VersionId::Number(_)) => Err(RpcError::not_found(format!("object {wanted}"))),
+                _ => Ok(FoundVersion::Object(found.into(), VersionInfo::default())),
+            };
+        }
+        self.deadline();
+        let _ends_wait = EndsWait(self);
+        let joined = match with_parts {
+            true => Joined::Single { _in_flight: None },
+            false => self.combine(&self.queues.versions, (wanted.clone(), 0), send_versions).await,
+        };
+        if let Joined::Done(result) = joined {
+            return result;
+        }
+        match self.read(Query::Inspect { versions: vec![wanted.clone()], with_parts }).await? {
+            QueryReply::Inspected(mut found) => found.pop().ok_or_else(unexpected)?,
+            _ => Err(unexpected()),
+        }
+    }
+
     async fn send_batch(&self, request: MetadataRequest) -> Result<Response, RpcError> {
         self.grants.receive(
             self.members.call_once(&self.wrap(&request.into()), TIMEOUT.min(self.timeout / 2)).await?,
@@ -103,14 +132,50 @@ async fn send_names(store: Arc<ClientInner>, calls: Vec<(Name, Caller<Resolved>)
     let Ok(Response::Resolved(results)) = store.send_batch(MetadataRequest::Resolve(names)).await else {
         return;
     };
-    let small =
-        results.iter().flatten().filter(|found| (1..=MAX_PIECE_BYTES as u64).contains(&found.record.size));
-    store.queues.expect_after_names(results.len(), small.count(), started.elapsed());
+    reply_to_lookups(
+        &store,
+        &store.queues.names,
+        started,
+        callers.into_iter().zip(results).collect(),
+        |found| Some(found),
+    );
+}
+
+async fn send_versions(
+    store: Arc<ClientInner>,
+    calls: Vec<(VersionRef, Caller<Result<FoundVersion, RpcError>>)>,
+) {
+    let (versions, callers): (Vec<_>, Vec<_>) = calls.into_iter().unzip();
+    let started = Instant::now();
+    let request =
+        MetadataRequest::Read { linearizable: true, query: Query::Inspect { versions, with_parts: false } };
+    let Ok(Response::Read(QueryReply::Inspected(results))) = store.send_batch(request).await else { return };
+    reply_to_lookups(
+        &store,
+        &store.queues.versions,
+        started,
+        callers.into_iter().zip(results).collect(),
+        FoundVersion::object,
+    );
+}
+
+type Lookup<T> = (Caller<Result<T, RpcError>>, Result<T, RpcError>);
+
+fn reply_to_lookups<I: Send + 'static, T: Send + 'static>(
+    store: &ClientInner,
+    queue: &Combiner<I, Result<T, RpcError>>,
+    started: Instant,
+    lookups: Vec<Lookup<T>>,
+    object: fn(&T) -> Option<&ResolvedObject>,
+) {
+    let objects = lookups.iter().filter_map(|(_, result)| object(result.as_ref().ok()?));
+    let small = objects.filter(|found| (1..=MAX_PIECE_BYTES as u64).contains(&found.record.size));
+    store.queues.expect_after_names(queue, lookups.len(), small.count(), started.elapsed());
     // A single lookup returns a longer chunk list atomically with the name, before the file can be deleted.
     let is_truncated =
         |found: &ResolvedObject| (found.file.chunks.len() as u64) < found.file.record.chunk_count();
-    for (caller, result) in callers.into_iter().zip(results) {
-        if is_final(&result) && !result.as_ref().is_ok_and(is_truncated) {
+    for (caller, result) in lookups {
+        if is_final(&result) && !result.as_ref().ok().and_then(object).is_some_and(is_truncated) {
             caller.reply(result);
         }
     }

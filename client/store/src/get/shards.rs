@@ -9,7 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tokio::task::JoinSet;
 use tracing::Instrument;
-use wmall_manifest::Stripe;
+use wmall_manifest::{PartHasher, Stripe};
 use wmall_proto::chunk::{PieceDigest, UNKNOWN_DIGEST};
 use wmall_proto::rpc::{Query, QueryReply};
 use wmall_proto::{ChunkId, DiskId, ErrorCode, PoolId, RpcError, Scheme};
@@ -57,7 +57,7 @@ impl ShardRead {
     /// Returns the chunk if all data shards are present and together match its hash.
     fn plain(&self) -> Option<Vec<Bytes>> {
         let mut left = self.length as usize;
-        let mut hasher = blake3::Hasher::new();
+        let mut hasher = PartHasher::default();
         let mut out = Vec::new();
         for piece in &self.pieces[..self.scheme.needed()] {
             for part in piece.as_ref()? {
@@ -67,7 +67,7 @@ impl ShardRead {
                 out.push(part);
             }
         }
-        (*hasher.finalize().as_bytes() == self.chunk.0).then_some(out)
+        (hasher.finish() == self.chunk.0).then_some(out)
     }
 
     /// Drops pieces whose bytes don't match their digests, and returns their slots. Keeps pieces with an
@@ -79,11 +79,11 @@ impl ShardRead {
             if digests.get(slot) == Some(&UNKNOWN_DIGEST) && !self.doubted {
                 continue;
             }
-            let mut hasher = blake3::Hasher::new();
+            let mut hasher = PartHasher::default();
             parts.iter().for_each(|part| {
                 hasher.update(part);
             });
-            if digests.get(slot) != Some(hasher.finalize().as_bytes()) {
+            if digests.get(slot) != Some(&hasher.finish()) {
                 wrong.push(slot as u8);
                 *piece = None;
             }
@@ -100,11 +100,11 @@ impl ShardRead {
             let stripe =
                 Stripe::new(scheme).map_err(|e| RpcError::new(ErrorCode::Unsupported, e.to_string()))?;
             let parts = stripe.join(pieces, length).map_err(RpcError::internal)?;
-            let mut hasher = blake3::Hasher::new();
+            let mut hasher = PartHasher::default();
             parts.iter().for_each(|part| {
                 hasher.update(part);
             });
-            if *hasher.finalize().as_bytes() == chunk.0 {
+            if hasher.finish() == chunk.0 {
                 return Ok(parts);
             }
             let reason = format!(

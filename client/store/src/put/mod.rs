@@ -95,7 +95,7 @@ impl Client {
         upload: UploadId,
     ) -> Result<PutSummary, ClientError> {
         match self.put_once(reader, options, upload, false).await? {
-            Put::Done(summary) => Ok(summary),
+            Put::Done(summary, _) => Ok(summary),
             Put::NeedChunks => {
                 let reason =
                     "the metadata was restored during the upload, so the uploaded chunks may be lost";
@@ -136,7 +136,7 @@ impl Client {
         let failed = |source| ClientError::Local { what: "reading the input", source };
         let start = reader.stream_position().await.map_err(failed)?;
         let upload = self.new_upload();
-        if let Put::Done(summary) = self.put_once(reader, options, upload, true).await? {
+        if let Put::Done(summary, _) = self.put_once(reader, options, upload, true).await? {
             return Ok(summary);
         }
         reader.seek(std::io::SeekFrom::Start(start)).await.map_err(failed)?;

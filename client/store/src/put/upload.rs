@@ -12,6 +12,7 @@ use wmall_proto::attributes::{Attributes, Purpose};
 use wmall_proto::chunk::{ChunkCommit, MAX_CHUNKS_PER_COMMIT};
 use wmall_proto::rpc::batch::MAX_PIECE_BYTES;
 use wmall_proto::rpc::{Ack, CommitOutcome, CommitRequest, MetadataRequest, Response};
+use wmall_proto::versions::{Properties, VersionOutcome};
 use wmall_proto::{BucketName, ChunkId, ErrorCode, FileId, PoolId, RpcError, UploadId};
 use wmall_transport::progress::inherit;
 
@@ -57,6 +58,8 @@ pub(super) struct Upload {
     pub(super) content_size: Option<u64>,
     /// The keys of a sealed bucket.
     pub(super) keys: Option<SealKeys>,
+    /// Set to commit the file as a version.
+    pub(super) properties: Option<Box<Properties>>,
 }
 
 /// A chunk that is durable in the cluster.
@@ -69,7 +72,7 @@ struct Durable {
 
 /// The outcome of one pass over the input.
 pub(super) enum Put {
-    Done(PutSummary),
+    Done(PutSummary, VersionOutcome),
     /// Chunks must be sent again: a claimed chunk is missing or not durable enough, or a chunk was sent
     /// before a metadata restore.
     NeedChunks,
@@ -103,6 +106,7 @@ impl Upload {
             annotation: None,
             content_size: None,
             keys: None,
+            properties: None,
         }
     }
 
@@ -187,6 +191,19 @@ impl Upload {
         ChunkPut { store: self.store.clone(), upload: self.id, pool: self.pool, ack: self.ack }
     }
 
+    /// Returns the unused bytes of the window.
+    pub(super) fn room(&self) -> usize {
+        self.room.available_permits()
+    }
+
+    /// Waits until no chunk is in flight.
+    pub(super) async fn flush(&mut self) -> Result<(), ClientError> {
+        while !self.running.is_empty() {
+            self.join_one().await?;
+        }
+        Ok(())
+    }
+
     async fn join_one(&mut self) -> Result<(), ClientError> {
         match self.running.join_next().await {
             Some(joined) => self.record(joined),
@@ -230,7 +247,7 @@ impl Upload {
             let bucket = self.bucket.clone();
             let part = CommitRequest::Part { upload, pool, part, bucket, chunks, ack };
             match self.commit(part).await? {
-                Some(outcome) => self.tickets += outcome.tickets,
+                Some((outcome, _)) => self.tickets += outcome.tickets,
                 None => self.needed = true,
             }
         }
@@ -252,9 +269,7 @@ impl Upload {
         if let Some(block) = manifest.root_block(parts) {
             root.spawn(self.put_block(block).in_current_span());
         }
-        while !self.running.is_empty() {
-            self.join_one().await?;
-        }
+        self.flush().await?;
         self.commit_full_parts().await?;
         if self.needed {
             return Ok(Put::NeedChunks);
@@ -283,15 +298,18 @@ impl Upload {
             // The bucket may have been removed and recreated in another pool.
             options.object.iter().for_each(|(bucket, _)| self.store.buckets.forget(bucket));
         })?;
-        let Some(outcome) = outcome else { return Ok(Put::NeedChunks) };
-        Ok(Put::Done(PutSummary {
-            id: manifest.id(),
-            size: self.content_size.unwrap_or(size),
-            chunks: manifest.chunks().len() as u64,
-            known_chunks: self.claimed,
-            new: outcome.new_file,
-            tickets: self.tickets + outcome.tickets,
-        }))
+        let Some((outcome, version)) = outcome else { return Ok(Put::NeedChunks) };
+        Ok(Put::Done(
+            PutSummary {
+                id: manifest.id(),
+                size: self.content_size.unwrap_or(size),
+                chunks: manifest.chunks().len() as u64,
+                known_chunks: self.claimed,
+                new: outcome.new_file,
+                tickets: self.tickets + outcome.tickets,
+            },
+            version,
+        ))
     }
 
     /// Adds what depends on the file's id: the default ETag, and the binding of a sealed object.
@@ -321,15 +339,20 @@ impl Upload {
     }
 
     /// Sends a commit. Returns `None` if chunks have to be sent again.
-    async fn commit(&self, commit: CommitRequest) -> Result<Option<CommitOutcome>, ClientError> {
+    async fn commit(
+        &self,
+        commit: CommitRequest,
+    ) -> Result<Option<(CommitOutcome, VersionOutcome)>, ClientError> {
         let request = |request| match (&commit, self.annotation.clone()) {
-            (CommitRequest::File { .. }, Some(annotation)) => {
-                MetadataRequest::Store { request, commit, annotation }
-            }
+            (CommitRequest::File { .. }, Some(annotation)) => match self.properties.clone() {
+                Some(properties) => MetadataRequest::StoreVersion { request, commit, annotation, properties },
+                None => MetadataRequest::Store { request, commit, annotation },
+            },
             _ => MetadataRequest::Commit { request, commit },
         };
         match self.store.command(request).await {
-            Ok(Response::Committed(outcome)) => Ok(Some(outcome)),
+            Ok(Response::Committed(outcome)) => Ok(Some((outcome, VersionOutcome::default()))),
+            Ok(Response::Version(Some(outcome), version)) => Ok(Some((outcome, version))),
             Ok(Response::NeedChunks(_)) => Ok(None),
             Ok(_) => Err(unexpected().into()),
             // A disk was wiped or a replica set changed after the receipt was issued. A seekable reader can

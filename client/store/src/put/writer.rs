@@ -4,12 +4,14 @@ use std::sync::Arc;
 
 use wmall_manifest::{Chunker, Manifest};
 use wmall_proto::attributes::{Attributes, Purpose};
+use wmall_proto::versions::{ObjectLock, Properties, VersionOutcome};
 use wmall_proto::{ErrorCode, FileId, PoolId, RpcError};
 
 use super::upload::{Put, Upload};
 use super::{PutOptions, PutSummary};
 use crate::bucket_cache::Place;
 use crate::seal::Sealer;
+use crate::store::needs_versions;
 use crate::{Client, ClientError};
 
 /// Maximum bytes of chunks in flight. It is the largest chunk size.
@@ -17,6 +19,7 @@ const WINDOW_BYTES: usize = 16 << 20;
 
 /// An upload that the caller feeds. Nothing is visible before [`ObjectWriter::finish`].
 pub struct ObjectWriter {
+    client: Client,
     upload: Upload,
     options: PutOptions,
     place: Place,
@@ -75,12 +78,13 @@ impl Client {
         let upload = Upload::new(self.inner.clone(), (self.new_upload(), place.pool), &options, false)
             .with_window(WINDOW_BYTES);
         Ok(ObjectWriter {
+            client: self.clone(),
             upload,
             options,
             place,
             sealer,
             chunk_size,
-            chunker: Chunker::new(chunk_size),
+            chunker: Chunker::gradual(chunk_size),
             size: 0,
         })
     }
@@ -90,6 +94,21 @@ impl ObjectWriter {
     /// Returns the pool of the object's bucket.
     pub fn pool(&self) -> PoolId {
         self.place.pool
+    }
+
+    /// Returns an estimate of the memory that the writer holds after `bytes` more are written.
+    pub fn memory_after(&self, bytes: usize) -> usize {
+        let sealing = if self.sealer.is_some() { 2 * (crate::seal::SEGMENT + bytes) } else { 0 };
+        WINDOW_BYTES - self.upload.room() + self.chunker.memory_after(bytes) + sealing
+    }
+
+    /// Waits until the full chunks are stored, which frees their memory.
+    ///
+    /// # Errors
+    ///
+    /// As [`Client::put`].
+    pub async fn flush(&mut self) -> Result<(), ClientError> {
+        self.upload.flush().await
     }
 
     /// Appends bytes.
@@ -142,12 +161,39 @@ impl ObjectWriter {
         self.commit().await
     }
 
+    /// Like [`ObjectWriter::finish`], with tags, a lock and parts. Also returns the new version.
+    ///
+    /// # Errors
+    ///
+    /// As [`ObjectWriter::finish`]. Below feature level 7, tags and locks are `Unsupported`, and the parts are not stored.
+    pub async fn finish_version(
+        mut self,
+        purpose: Purpose,
+        attributes: Attributes,
+        mut properties: Properties,
+    ) -> Result<(PutSummary, VersionOutcome), ClientError> {
+        if self.client.inner.supports_versions().await? {
+            if let Some(keys) = self.place.keys()?.filter(|_| !properties.parts.is_empty()) {
+                properties.parts = keys.seal(&properties.parts)?;
+            }
+            self.upload.properties = Some(properties.into());
+        } else if !properties.tags.is_empty() || properties.lock != ObjectLock::default() {
+            return Err(needs_versions().into());
+        }
+        self.upload.annotation = Some((purpose, attributes));
+        self.end().await
+    }
+
     /// Commits the object without attributes.
     ///
     /// # Errors
     ///
     /// As [`ObjectWriter::finish`].
-    pub async fn commit(mut self) -> Result<PutSummary, ClientError> {
+    pub async fn commit(self) -> Result<PutSummary, ClientError> {
+        Ok(self.end().await?.0)
+    }
+
+    async fn end(mut self) -> Result<(PutSummary, VersionOutcome), ClientError> {
         if let Some(sealer) = &mut self.sealer {
             self.upload.append(&mut self.chunker, sealer.finish()?).await?;
             self.upload.content_size = Some(self.size);
@@ -158,7 +204,7 @@ impl ObjectWriter {
         }
         self.upload.keys = self.place.keys()?;
         match self.upload.finish(self.size, self.chunk_size, &self.options).await? {
-            Put::Done(summary) => Ok(summary),
+            Put::Done(summary, version) => Ok((summary, version)),
             Put::NeedChunks => {
                 let reason = "some chunks of the object were deleted or lost during the upload";
                 Err(RpcError::new(ErrorCode::UploadFenced, reason).hint("upload the object again").into())

@@ -2,7 +2,7 @@
 
 use wmall_kv::StoreError;
 use wmall_proto::access_key::{AccessKey, ImportedKey, KeyGrant, KeyId, Secret};
-use wmall_proto::identity::{MAX_SCOPES, User};
+use wmall_proto::identity::{MAX_SCOPES, Scope, User};
 use wmall_proto::rpc::Response;
 use wmall_proto::{ErrorCode, NodeName, RpcError};
 
@@ -21,7 +21,8 @@ impl Context<'_> {
             let reason = format!("a key can have at most {MAX_SCOPES} scopes");
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason).into());
         }
-        if self.txn.get::<User>(&keys::user(&key.user))?.is_none() {
+        let has_scopes = self.txn.get::<User>(&keys::user(&key.user))?.is_some();
+        if !has_scopes && self.txn.first_under(&keys::rights_of(&key.user), 1)?.is_empty() {
             let hint = format!("give the user scopes first: `wmall user set {} BUCKET:write`", key.user);
             return Err(RpcError::not_found(format!("user named {}", key.user)).hint(hint).into());
         }
@@ -36,6 +37,10 @@ impl Context<'_> {
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason)
                 .hint("remove one with `wmall key rm`")
                 .into());
+        }
+        if !has_scopes {
+            // The user can then be revoked by name.
+            self.record_holder(wmall_proto::Role::Client, &key.user)?;
         }
         self.txn.put(keys::access_key_of(&key.user, &key.id), &key.id);
         self.txn.put(keys::access_key(&key.id), &(key, secret));
@@ -52,13 +57,14 @@ impl Context<'_> {
         Ok(Response::Done)
     }
 
+    /// Removes a user's keys, and the rights that they had.
     pub(crate) fn remove_keys_of(&mut self, user: &NodeName) -> Result<(), Refusal> {
         for entry in self.txn.first_under(&keys::access_keys_of(user), MAX_KEYS_PER_USER)? {
             if let Some(id) = self.txn.get(&entry)? {
                 self.remove_key(&id)?;
             }
         }
-        Ok(())
+        self.remove_rights_of(user)
     }
 }
 
@@ -71,6 +77,13 @@ impl State {
             return Ok(None);
         }
         Ok(Some(KeyGrant { scopes: key.effective_scopes(&self.scopes(&key.user)?), user: key.user, secret }))
+    }
+
+    /// Returns the scopes that a key is limited to. An empty list is no limit.
+    pub fn key_limits(&self, id: &KeyId) -> Result<Vec<Scope>, StoreError> {
+        let stored =
+            self.store.get(&keys::access_key(id))?.as_deref().map(decode::<StoredKey>).transpose()?;
+        Ok(stored.map(|(key, _)| key.scopes).unwrap_or_default())
     }
 
     /// Returns the id and the secret of a key, if it was imported.

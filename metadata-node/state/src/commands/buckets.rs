@@ -90,6 +90,9 @@ impl Context<'_> {
 
     pub(crate) fn set_public(&mut self, name: &BucketName, public: bool) -> Outcome {
         self.bucket(name)?;
+        if public && self.sharing(name)?.block.is_some_and(|block| block.rejects_public) {
+            return Err(super::settings::blocked(name));
+        }
         if public {
             self.txn.put(keys::public(name), &())
         } else {
@@ -130,6 +133,13 @@ impl Context<'_> {
                 .hint("list them with `wmall ls` and remove them with `wmall rm` first")
                 .into());
         }
+        let versions = self.txn.bucket_history(name)?.versions;
+        if versions > 0 {
+            let reason = format!("bucket {name} still contains {versions} noncurrent versions");
+            return Err(RpcError::new(ErrorCode::NotEmpty, reason)
+                .hint(format!("delete them permanently with `wmall rm -r --removed {name}`"))
+                .into());
+        }
         if bucket.trash > 0 && !purge {
             let reason =
                 format!("bucket {name} still contains {} removed objects that can be restored", bucket.trash);
@@ -138,6 +148,7 @@ impl Context<'_> {
                 .into());
         }
         self.txn.remove(keys::public(name));
+        self.remove_settings(name)?;
         self.end_upkeep(name)?;
         self.txn.remove(keys::keyring(name));
         self.txn.put(keys::due(self.now_ms, &Due::Bucket(name.clone())), &());
@@ -153,7 +164,15 @@ impl Context<'_> {
         for (bucket, name, version) in versions.iter().filter_map(|key| keys::parse_trash(key)) {
             self.drop_version(&bucket, &name, version)?;
         }
-        if versions.len() < VERSIONS_PER_STEP {
+        let markers = self.txn.first_under(&keys::histories(name), VERSIONS_PER_STEP)?;
+        for key in &markers {
+            if let Some(((_, object, _), entry)) = keys::parse_trash(key).zip(self.txn.get(key)?) {
+                self.list_entry(name, &object, entry, false)?;
+                self.txn.remove(keys::null_entry(name, &object));
+            }
+        }
+        if versions.len().max(markers.len()) < VERSIONS_PER_STEP {
+            self.txn.remove(keys::versioning(name));
             self.txn.remove(keys::bucket(name));
             self.txn.remove(keys::due(at_ms, &Due::Bucket(name.clone())));
         }

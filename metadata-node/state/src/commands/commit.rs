@@ -14,6 +14,7 @@ use wmall_proto::feed::{FeedItem, PoolChunk};
 use wmall_proto::file::{FileRecord, Pin};
 use wmall_proto::pg::{MAX_SOURCES, PgKey};
 use wmall_proto::rpc::{Ack, CommitOutcome, Response};
+use wmall_proto::versions::{ObjectLock, Properties};
 use wmall_proto::{BucketName, ChunkId, DiskId, ErrorCode, ObjectName, PoolId, RpcError, UploadId};
 
 use crate::command::{FileCommit, PromisedChunk};
@@ -109,6 +110,30 @@ impl Context<'_> {
             self.apply_naming(place, &file, annotation, shared)?;
         }
         Ok(Response::Committed(CommitOutcome { index: self.index, new_file, tickets }))
+    }
+
+    /// Commits an object with its properties.
+    pub(crate) fn commit_version(
+        &mut self,
+        file: FileCommit,
+        chunks: Vec<PromisedChunk>,
+        annotation: (Purpose, Attributes),
+        properties: Properties,
+    ) -> Outcome {
+        let (Some((bucket, name)), Purpose::Object | Purpose::Completion(_)) =
+            (file.object.clone(), annotation.0)
+        else {
+            return Err(RpcError::new(ErrorCode::BadRequest, "only an object can have tags or a lock").into());
+        };
+        if properties.lock != ObjectLock::default() {
+            self.check_lockable(&bucket, properties.lock.retention)?;
+        }
+        Ok(match self.commit_file(file, chunks, Some(annotation))? {
+            Response::Committed(commit) => {
+                Response::Version(Some(commit), self.set_properties(&bucket, &name, properties)?)
+            }
+            other => other,
+        })
     }
 
     /// Checks that the file may become the object or part. `staged` of its bytes are already charged to the quota.

@@ -244,7 +244,10 @@ impl Context<'_> {
 
     pub(crate) fn set_scopes(&mut self, user: User) -> Outcome {
         match user.scopes.len() {
-            0 => self.txn.remove(keys::user(&user.name)),
+            0 => {
+                self.txn.remove(keys::user(&user.name));
+                self.remove_rights_of(&user.name)?;
+            }
             1..=MAX_SCOPES => self.txn.put(keys::user(&user.name), &user),
             many => {
                 let reason = format!("{many} scopes exceed the limit of {MAX_SCOPES} per user");

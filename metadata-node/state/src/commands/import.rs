@@ -3,9 +3,11 @@
 use wmall_proto::file::{FileRecord, ObjectRecord, Pin, TrashRecord};
 use wmall_proto::pool::Bucket;
 use wmall_proto::rpc::{Condition, Reference, Response};
+use wmall_proto::versions::VersionId;
 use wmall_proto::{BucketName, ErrorCode, FileId, RpcError};
 
 use super::buckets::check_quota;
+use super::names::Fate;
 use crate::command::Due;
 use crate::context::{Context, Outcome, Refusal};
 use crate::keys;
@@ -44,7 +46,13 @@ impl Context<'_> {
                 )?;
                 self.change_references(&file, 1)?;
                 let object = ObjectRecord { file, size, modified_ms };
-                self.add_version(&mut record, &name, &TrashRecord { object, removed_ms, due_ms })?;
+                self.add_version(
+                    &mut record,
+                    &name,
+                    VersionId::Null,
+                    &TrashRecord { object, removed_ms, due_ms },
+                    Fate::Removed { shared: 0 },
+                )?;
                 self.txn.put(keys::bucket(&bucket), &record);
             }
             Reference::Pin(pin) if lasts_until(pin) > lasts_until(stored.record.pin) => {

@@ -2,6 +2,7 @@
 
 use wmall_proto::release::{BATCHES, GATEWAYS, GRANTS, IMPORTS, Release, SEALED_BUCKETS, VIEWERS};
 use wmall_proto::rpc::{NameCommand, Registration, Response};
+use wmall_proto::versions::{MAX_TAGS, VersionChange, check_tags};
 use wmall_proto::{ErrorCode, NodeName, Role, RpcError};
 
 use crate::context::{Context, Outcome};
@@ -115,6 +116,12 @@ impl State {
         )
     }
 
+    /// Like [`Self::check_role`], for versions and the settings of S3 clients.
+    pub fn check_versions(&self) -> Result<(), RpcError> {
+        self.wait_for_level()?;
+        self.require_level(wmall_proto::release::VERSIONS, "versions, locks, tags, CORS and rights by prefix")
+    }
+
     /// Like [`Self::check_role`], for the commands that follow a restore.
     pub fn check_guarded_restores(&self) -> Result<(), RpcError> {
         self.require_level(wmall_proto::release::GUARDED_RESTORES, "holds on access")
@@ -137,6 +144,10 @@ impl State {
             NameCommand::BeginMultipart(.., attributes) => {
                 self.check_gateways().and_then(|()| attributes.check())
             }
+            NameCommand::Version(_, VersionChange::Tags(tags)) => {
+                self.check_versions().and_then(|()| check_tags(tags, MAX_TAGS))
+            }
+            NameCommand::Version(..) => self.check_versions(),
             NameCommand::AbortMultipart(..) => self.check_gateways(),
             _ => Ok(()),
         }

@@ -20,10 +20,12 @@ mod pool_moves;
 pub(crate) mod pools;
 pub(crate) mod rebuild;
 mod restored_access;
+mod settings;
 mod shared_chunks;
 pub(crate) mod tickets;
 mod upkeep;
 pub(crate) mod uploads;
+mod versions;
 
 pub use moves::clean_groups;
 pub use operations::slots_and_sources;

@@ -1,30 +1,47 @@
-//! Sets, removes and restores object names. A name's previous target becomes a noncurrent version, which
-//! keeps its file alive until the bucket's undelete period expires.
+//! Sets, removes and restores object names. A name's previous target becomes a removed version, which
+//! keeps its file alive until the bucket's undelete period expires. With versioning it does not expire.
 
 use wmall_proto::attributes::Attributes;
 use wmall_proto::exact::lower;
 use wmall_proto::file::{FileRecord, ObjectRecord, Pin, TrashRecord};
 use wmall_proto::pool::{Bucket, DEFAULT_UNDELETE_MS};
 use wmall_proto::rpc::{Condition, NameCommand, Response};
+use wmall_proto::versions::{KEPT_MS, VersionId, VersionOutcome, VersionRef, Versioning};
 use wmall_proto::{BucketName, ErrorCode, FileId, ObjectName, RpcError};
 
 use super::buckets::check_quota;
 use crate::command::Due;
 use crate::context::{Context, Outcome, Refusal};
+use crate::history::{HistoryEntry, Labels, check_retention};
 use crate::keys;
 use crate::lists::StoredFile;
 
 /// Maximum number of versions that one command may purge.
 const MAX_PURGE: usize = 1000;
 
+/// What becomes of an object that is no longer current.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Fate {
+    /// It joins its name's history.
+    Kept,
+    /// It can be restored during the undelete period, and is not charged for `shared` of its bytes.
+    Removed {
+        shared: u64,
+    },
+    Purged,
+}
+
 impl Context<'_> {
     pub(crate) fn change_name(&mut self, command: NameCommand) -> Outcome {
         match command {
             NameCommand::Remove { bucket, name, condition, purge } => {
-                self.remove_name(&bucket, &name, condition, purge)
+                self.remove_name(&bucket, &name, condition, purge).map(|_| Response::Done)
             }
             NameCommand::Restore { bucket, name, version } => self.restore_name(&bucket, &name, version),
             NameCommand::Unpin { file, purge } => self.unpin(&file, purge),
+            NameCommand::Version(version, change) => {
+                Ok(Response::Version(None, self.change_version(&version, change)?))
+            }
             NameCommand::Repin(file) => self.repin(&file),
             NameCommand::Purge { bucket, versions } => self.purge(&bucket, &versions),
             NameCommand::Import { file, reference } => self.import(file, reference),
@@ -53,8 +70,10 @@ impl Context<'_> {
         if let Some(old) = before.as_ref().filter(|o| o.file != *file) {
             check_retention(&record, name, old, self.now_ms)?;
         }
+        self.check_replaced_entry(bucket, name)?;
         // The name's current target stays in the bucket as a noncurrent version, unless it is the same file.
-        let same = before.filter(|o| o.file == *file);
+        let is_plain = self.txn.versioning(bucket)? == Versioning::Off;
+        let same = before.filter(|o| is_plain && o.file == *file);
         let (same_objects, same_bytes) = same.map_or((0, 0), |o| (1, o.size));
         let objects = (record.objects + record.trash + 1).saturating_sub(same_objects + counted_objects);
         let bytes = record.all_bytes().saturating_add(size).saturating_sub(same_bytes + counted_bytes);
@@ -76,13 +95,22 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// Moves the attributes of the object or version under the key `from`, if it has any, or deletes them.
-    fn move_attributes(&mut self, from: &[u8], to: Option<&[u8]>) -> Result<(), Refusal> {
+    /// Moves the attributes, labels and parts of the object or version under the key `from`, or deletes them.
+    pub(crate) fn move_attributes(&mut self, from: &[u8], to: Option<&[u8]>) -> Result<(), Refusal> {
+        self.txn.rename::<Attributes>(keys::attributes(from), to.map(keys::attributes))?;
+        self.txn.rename::<Labels>(keys::labels(from), to.map(keys::labels))?;
+        Ok(self.txn.rename::<Vec<u8>>(keys::layout(from), to.map(keys::layout))?)
+    }
+
+    /// Gives the object under `to` the attributes, tags and parts of the version under `from`.
+    fn copy_attributes(&mut self, from: &[u8], to: &[u8]) -> Result<(), Refusal> {
         if let Some(attributes) = self.txn.get::<Attributes>(&keys::attributes(from))? {
-            self.txn.remove(keys::attributes(from));
-            to.into_iter().for_each(|to| self.txn.put(keys::attributes(to), &attributes));
+            self.txn.put(keys::attributes(to), &attributes);
         }
-        Ok(())
+        let labels = Labels { tags: self.txn.labels(from)?.tags, ..self.txn.labels(to)? };
+        self.txn.set(keys::labels(to), &labels)?;
+        let parts: Vec<u8> = self.txn.get(&keys::layout(from))?.unwrap_or_default();
+        Ok(self.txn.set(keys::layout(to), &parts)?)
     }
 
     /// Points a name at a file. The caller must have called [`Context::check_set_name`] first. The replaced
@@ -95,27 +123,80 @@ impl Context<'_> {
         shared: u64,
     ) -> Result<(), Refusal> {
         let key = keys::object(bucket, name);
-        let before: Option<ObjectRecord> = self.txn.get(&key)?;
-        let mut record = self.bucket(bucket)?;
-        match &before {
-            Some(old) => lower(&mut record.bytes, old.size),
-            None => {
-                record.objects += 1;
-                self.derived.counters.objects += 1;
+        let object = ObjectRecord { file, size, modified_ms: self.now_ms };
+        let mut is_same = false;
+        if let Some(old) = self.txn.get::<ObjectRecord>(&key)? {
+            let fate = self.fate_of_replaced(bucket, name, shared)?;
+            is_same = old.file == file;
+            if is_same && fate != Fate::Kept {
+                self.txn.put(key, &object);
+                return Ok(());
             }
+            self.unlink(bucket, name, old, fate)?;
         }
-        record.bytes += size;
-        if before.as_ref().map(|o| o.file) != Some(file) {
-            self.change_references(&file, 1)?;
-            self.index_reference((bucket, &key), &file, true)?;
-            if let Some(old) = before {
-                self.index_reference((bucket, &key), &old.file, false)?;
-                self.keep_version(&mut record, name, old, shared)?;
-            }
+        self.link(bucket, name, &object)?;
+        self.label_new_object(bucket, name)?;
+        // As without versioning, a write of the same content keeps the attributes unless it brings its own.
+        if is_same && let Some(previous) = self.txn.history(bucket, name, 1)?.pop() {
+            self.copy_attributes(&keys::trash(bucket, name, previous.number), &key)?;
+        }
+        Ok(())
+    }
+
+    fn fate_of_replaced(&self, bucket: &BucketName, name: &ObjectName, shared: u64) -> Result<Fate, Refusal> {
+        let is_kept = self.txn.versioning(bucket)?.is_enabled()
+            || self.txn.labels(&keys::object(bucket, name))?.id != VersionId::Null;
+        Ok(if is_kept { Fate::Kept } else { Fate::Removed { shared } })
+    }
+
+    /// Stores the current object of a name that has none.
+    pub(crate) fn link(
+        &mut self,
+        bucket: &BucketName,
+        name: &ObjectName,
+        object: &ObjectRecord,
+    ) -> Result<(), Refusal> {
+        let key = keys::object(bucket, name);
+        let mut record = self.bucket(bucket)?;
+        record.objects += 1;
+        record.bytes += object.size;
+        self.derived.counters.objects += 1;
+        self.change_references(&object.file, 1)?;
+        self.index_reference((bucket, &key), &object.file, true)?;
+        self.txn.put(keys::bucket(bucket), &record);
+        self.txn.put(key, object);
+        Ok(())
+    }
+
+    /// Ends a name's current object. A removed version takes over its reference to the file.
+    pub(crate) fn unlink(
+        &mut self,
+        bucket: &BucketName,
+        name: &ObjectName,
+        object: ObjectRecord,
+        fate: Fate,
+    ) -> Result<(), Refusal> {
+        let key = keys::object(bucket, name);
+        let mut record = self.bucket(bucket)?;
+        self.index_reference((bucket, &key), &object.file, false)?;
+        self.txn.remove(key.clone());
+        lower(&mut record.objects, 1);
+        lower(&mut record.bytes, object.size);
+        lower(&mut self.derived.counters.objects, 1);
+        let mut heir = None;
+        if fate == Fate::Purged {
+            self.change_references(&object.file, -1)?;
+        } else {
+            let due_ms = if fate == Fate::Kept {
+                KEPT_MS
+            } else {
+                self.now_ms.saturating_add(record.rules.undelete_ms)
+            };
+            let removed = TrashRecord { object, removed_ms: self.now_ms, due_ms };
+            heir = Some(self.add_version(&mut record, name, self.txn.labels(&key)?.id, &removed, fate)?);
         }
         self.txn.put(keys::bucket(bucket), &record);
-        self.txn.put(key, &ObjectRecord { file, size, modified_ms: self.now_ms });
-        Ok(())
+        self.move_attributes(&key, heir.as_deref())
     }
 
     pub(crate) fn remove_name(
@@ -124,71 +205,60 @@ impl Context<'_> {
         name: &ObjectName,
         condition: Condition,
         purge: bool,
-    ) -> Outcome {
-        let mut record = self.bucket(bucket)?;
-        let key = keys::object(bucket, name);
-        let object: Option<ObjectRecord> = self.txn.get(&key)?;
-        let missing = || RpcError::not_found(format!("object {bucket}/{name}"));
-        let object = object.ok_or_else(missing)?;
-        check_condition(bucket, name, Some(&object), condition)?;
-        check_retention(&record, name, &object, self.now_ms)?;
-        self.index_reference((bucket, &key), &object.file, false)?;
-        self.txn.remove(key);
-        lower(&mut record.objects, 1);
-        lower(&mut record.bytes, object.size);
-        lower(&mut self.derived.counters.objects, 1);
-        if purge {
-            self.move_attributes(&keys::object(bucket, name), None)?;
-            self.change_references(&object.file, -1)?;
-        } else {
-            self.keep_version(&mut record, name, object, 0)?;
+    ) -> Result<VersionOutcome, Refusal> {
+        let record = self.bucket(bucket)?;
+        let current = self.version(&VersionRef::latest(bucket, name))?;
+        check_condition(bucket, name, Some(&current.record), condition)?;
+        self.check_replaced_entry(bucket, name)?;
+        let fate = if purge { Fate::Purged } else { self.fate_of_replaced(bucket, name, 0)? };
+        match fate {
+            Fate::Kept => check_retention(&record, name, &current.record, self.now_ms)?,
+            _ => current.check_unlocked(&record, name, self.now_ms, false)?,
         }
-        self.txn.put(keys::bucket(bucket), &record);
-        Ok(Response::Done)
+        self.unlink(bucket, name, current.record, fate)?;
+        if purge && self.txn.history(bucket, name, 1)?.is_empty() {
+            self.forget_null_entry(bucket, name)?;
+            return Ok(VersionOutcome::default());
+        }
+        self.add_marker(bucket, name)
     }
 
-    /// Keeps `object` as a noncurrent version, which takes over its reference to the file.
-    fn keep_version(
-        &mut self,
-        bucket: &mut Bucket,
-        name: &ObjectName,
-        object: ObjectRecord,
-        shared: u64,
-    ) -> Result<(), Refusal> {
-        let due_ms = self.now_ms.saturating_add(bucket.rules.undelete_ms);
-        let version =
-            self.add_version(bucket, name, &TrashRecord { object, removed_ms: self.now_ms, due_ms })?;
-        let key = keys::trash(&bucket.name, name, version);
-        if shared > 0 {
-            lower(&mut bucket.trash_bytes, shared);
-            self.txn.put(keys::shared_bytes(&key), &shared);
-        }
-        self.move_attributes(&keys::object(&bucket.name, name), Some(&key))
-    }
-
-    /// Stores the newest removed version of a name, and returns its number. The caller accounts for its reference to
-    /// the file.
+    /// Stores a removed version of a name, and returns its key. The caller accounts for its reference to the file.
     pub(crate) fn add_version(
         &mut self,
         bucket: &mut Bucket,
         name: &ObjectName,
+        id: VersionId,
         record: &TrashRecord,
-    ) -> Result<u64, Refusal> {
+        fate: Fate,
+    ) -> Result<Vec<u8>, Refusal> {
+        let mut number = match id {
+            VersionId::Number(number) => number,
+            VersionId::Null if self.txn.versioning(&bucket.name)? == Versioning::Off => self.index << 16,
+            VersionId::Null => self.next_version()?,
+        };
         // One entry may remove several versions of the same name, and each needs its own number.
-        let mut version = self.index << 16;
-        while self.txn.get::<TrashRecord>(&keys::trash(&bucket.name, name, version))?.is_some() {
-            version += 1;
+        while self.txn.get::<TrashRecord>(&keys::trash(&bucket.name, name, number))?.is_some() {
+            number += 1;
         }
-        let key = keys::trash(&bucket.name, name, version);
+        let key = keys::trash(&bucket.name, name, number);
         self.index_reference((&bucket.name, &key), &record.object.file, true)?;
-        self.txn.put(key, record);
-        self.txn.put(keys::due(record.due_ms, &Due::Trash(bucket.name.clone(), name.clone(), version)), &());
+        self.txn.put(key.clone(), record);
         bucket.trash += 1;
         bucket.trash_bytes = bucket.trash_bytes.saturating_add(record.object.size);
         self.derived.counters.trash += 1;
-        Ok(version)
+        if let Fate::Removed { shared } = fate {
+            lower(&mut bucket.trash_bytes, shared);
+            self.txn.set(keys::shared_bytes(&key), &shared)?;
+            self.txn
+                .put(keys::due(record.due_ms, &Due::Trash(bucket.name.clone(), name.clone(), number)), &());
+        } else {
+            self.list_entry(&bucket.name, name, HistoryEntry { number, id, marker_ms: None }, true)?;
+        }
+        Ok(key)
     }
 
+    /// Makes a removed version the current object. A version of the history also stays there.
     fn restore_name(&mut self, bucket: &BucketName, name: &ObjectName, version: Option<u64>) -> Outcome {
         self.bucket(bucket)?;
         if self.txn.get::<ObjectRecord>(&keys::object(bucket, name))?.is_some() {
@@ -208,17 +278,33 @@ impl Context<'_> {
         let place = (bucket.clone(), name.clone());
         let file = (&trash.object.file, trash.object.size);
         let charged = trash.object.size - self.shared_bytes(&keys::trash(bucket, name, version))?;
-        self.check_set_name(&place, Condition::Absent, file, (1, charged))?;
+        let is_kept = self.txn.history_entry(bucket, name, VersionId::Number(version))?.is_some();
+        self.check_set_name(&place, Condition::Absent, file, if is_kept { (0, 0) } else { (1, charged) })?;
         // Add the new reference before dropping the old one, so that the file is not released in between.
         self.point(&place, trash.object.file, trash.object.size, 0)?;
-        self.move_attributes(&keys::trash(bucket, name, version), Some(&keys::object(bucket, name)))?;
-        self.drop_version(bucket, name, version)?;
+        self.copy_attributes(&keys::trash(bucket, name, version), &keys::object(bucket, name))?;
+        if !is_kept {
+            self.drop_version(bucket, name, version)?;
+        }
         Ok(Response::Done)
     }
 
     fn newest_version(&self, bucket: &BucketName, name: &ObjectName) -> Result<Option<u64>, Refusal> {
         let mut prefix = keys::trash(bucket, name, 0);
         prefix.truncate(prefix.len() - 8);
+        if let Some(kept) =
+            self.txn.history(bucket, name, MAX_PURGE)?.iter().find(|entry| entry.marker_ms.is_none())
+        {
+            // A version with a higher number may have been deleted before this one.
+            let mut newest = None;
+            for key in
+                self.txn.first_after(&prefix, Some(&keys::trash(bucket, name, kept.number - 1)), MAX_PURGE)?
+            {
+                let removed_ms = self.txn.get::<TrashRecord>(&key)?.map(|record| record.removed_ms);
+                newest = newest.max(removed_ms.zip(keys::parse_trash(&key).map(|(.., number)| number)));
+            }
+            return Ok(newest.map(|(_, number)| number));
+        }
         let newest = self.txn.last_under(&prefix)?;
         Ok(newest.and_then(|key| keys::parse_trash(&key)).map(|(_, _, version)| version))
     }
@@ -229,6 +315,11 @@ impl Context<'_> {
             return Err(RpcError::new(ErrorCode::OutOfBounds, reason).into());
         }
         self.bucket(bucket)?;
+        for (name, version) in versions {
+            if let Some(entry) = self.txn.history_entry(bucket, name, VersionId::Number(*version))? {
+                self.check_entry_unlocked(bucket, name, entry)?;
+            }
+        }
         for (name, version) in versions {
             self.drop_version(bucket, name, *version)?;
         }
@@ -244,6 +335,9 @@ impl Context<'_> {
     ) -> Result<(), Refusal> {
         let key = keys::trash(bucket, name, version);
         let Some(trash) = self.txn.get::<TrashRecord>(&key)? else { return Ok(()) };
+        if let Some(entry) = self.txn.history_entry(bucket, name, VersionId::Number(version))? {
+            self.list_entry(bucket, name, entry, false)?;
+        }
         self.move_attributes(&key, None)?;
         let shared = self.shared_bytes(&key)?;
         if shared > 0 {
@@ -315,7 +409,7 @@ impl Context<'_> {
     }
 }
 
-fn check_condition(
+pub(super) fn check_condition(
     bucket: &BucketName,
     name: &ObjectName,
     now: Option<&ObjectRecord>,
@@ -334,27 +428,4 @@ fn check_condition(
         None => format!("{bucket}/{name} does not exist"),
     };
     Err(RpcError::new(ErrorCode::PreconditionFailed, reason))
-}
-
-fn check_retention(
-    bucket: &Bucket,
-    name: &ObjectName,
-    object: &ObjectRecord,
-    now_ms: u64,
-) -> Result<(), RpcError> {
-    let until = object.modified_ms.saturating_add(bucket.rules.retention_ms);
-    if bucket.rules.retention_ms == 0 || now_ms >= until {
-        return Ok(());
-    }
-    if bucket.rules.retention_ms == wmall_proto::pool::RETAIN_FOREVER_MS {
-        let reason = format!("{}/{name} is locked forever by the bucket's retention rule", bucket.name);
-        return Err(RpcError::new(ErrorCode::Locked, reason));
-    }
-    let left = std::time::Duration::from_millis(until - now_ms);
-    let reason = format!(
-        "{}/{name} is locked by the bucket's retention rule for another {} s",
-        bucket.name,
-        left.as_secs().max(1)
-    );
-    Err(RpcError::new(ErrorCode::Locked, reason))
 }

@@ -67,6 +67,7 @@ impl Context<'_> {
                 );
             }
             if let Some(rule) = self
+                .txn
                 .rules(&bucket.name)?
                 .iter()
                 .find(|rule| rule.destination().is_some_and(|to| to.pool == *name))

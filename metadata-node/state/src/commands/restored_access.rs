@@ -28,7 +28,8 @@ impl State {
     /// Returns whether a restore at this feature level puts anything on hold.
     pub(crate) fn has_access_to_hold(&self, level: u32) -> Result<bool, StoreError> {
         let has = |prefix| self.store.scan(prefix, None, 1).map(|found| !found.is_empty());
-        Ok(level >= GUARDED_RESTORES && (has(keys::ACCESS_KEYS)? || has(keys::PUBLIC)?))
+        Ok(level >= GUARDED_RESTORES
+            && (has(keys::ACCESS_KEYS)? || has(keys::PUBLIC)? || has(keys::SHARINGS)?))
     }
 
     /// Returns those of a data node's revocations that the metadata lacks.

@@ -8,6 +8,7 @@ use wmall_proto::ChunkId;
 use wmall_proto::chunk::MAX_CHUNKS_PER_COMMIT;
 use wmall_proto::file::ObjectRecord;
 use wmall_proto::release::SHARED_VERSIONS;
+use wmall_proto::versions::Versioning;
 
 use crate::command::FileCommit;
 use crate::context::{Context, Refusal};
@@ -30,7 +31,8 @@ impl Context<'_> {
         let old = self.txn.get::<ObjectRecord>(&keys::object(bucket, name))?;
         let Some(old) = old.filter(|old| old.file != file.id) else { return Ok(0) };
         let (stored, _) = self.file(&old.file)?;
-        if stored.record.chunk_size != file.chunk_size {
+        // With versioning, any writer can delete the successor first.
+        if stored.record.chunk_size != file.chunk_size || self.txn.versioning(bucket)? != Versioning::Off {
             return Ok(0);
         }
         let list =

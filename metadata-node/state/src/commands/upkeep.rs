@@ -1,20 +1,30 @@
 //! Stores lifecycle rules and the reports of mirrors, and expires objects.
 
-use wmall_proto::file::ObjectRecord;
 use wmall_proto::health::{MirrorReport, MirrorStatus};
 use wmall_proto::job::JobChange;
-use wmall_proto::lifecycle::{Action, LifecycleRule, MAX_RULES, deciding_rule};
-use wmall_proto::rpc::batch::check_limit;
+use wmall_proto::lifecycle::{Action, LifecycleRule, MAX_RULES, RuleVersions, deciding_rule};
 use wmall_proto::rpc::{Condition, Response, UpkeepCommand};
+use wmall_proto::versions::{MAX_TAGS, VersionChange, VersionId, VersionRef, check_tags};
 use wmall_proto::{BucketName, ErrorCode, ObjectName, RpcError};
 
+use crate::command::Item;
 use crate::context::{Context, Outcome, Refusal};
+use crate::expiry::MAX_KEPT;
 use crate::file_pools::{check_destination, space_in};
+use crate::history::Located;
 use crate::keys;
 
 /// Maximum number of buckets with lifecycle rules, and of buckets with mirrors.
 const MAX_BUCKETS: usize = 256;
 const MAX_MIRRORS: usize = 8;
+
+fn check_limit(what: &str, found: usize, limit: usize) -> Result<(), RpcError> {
+    if found <= limit {
+        Ok(())
+    } else {
+        Err(RpcError::new(ErrorCode::OutOfBounds, format!("at most {limit} {what} are allowed")))
+    }
+}
 
 fn check_label(what: &str, text: &str) -> Result<(), RpcError> {
     if (1..=255).contains(&text.len()) && !text.contains(char::is_control) {
@@ -30,23 +40,23 @@ impl Context<'_> {
     pub(crate) fn upkeep(&mut self, command: UpkeepCommand) -> Outcome {
         match command {
             UpkeepCommand::StartMove(request, plan) => self.start_move(request, plan),
-            UpkeepCommand::SetRule(bucket, rule) => self.set_rule(&bucket, rule),
+            UpkeepCommand::SetRule(bucket, rule) => {
+                let mut others = self.txn.rules(&bucket)?;
+                others.retain(|other| other.id != rule.id);
+                self.add_rules(&bucket, others, vec![rule])
+            }
             UpkeepCommand::RemoveRule(bucket, id) => {
-                let mut rules = self.rules(&bucket)?;
+                let mut rules = self.txn.rules(&bucket)?;
                 let missing = || {
                     RpcError::not_found(format!("rule {id:?} in bucket {bucket}"))
                         .hint(format!("`wmall bucket lifecycle ls {bucket}` lists the rules"))
                 };
-                rules.remove(rules.iter().position(|rule| rule.id == id).ok_or_else(missing)?);
+                rules.extract_if(.., |rule| rule.id == id).last().ok_or_else(missing)?;
                 self.store_for_bucket(keys::LIFECYCLES, keys::lifecycle(&bucket), rules)
             }
             UpkeepCommand::RemovePool(name) => self.remove_pool(&name),
             UpkeepCommand::ReportMirror(bucket, name, report) => self.report_mirror(bucket, name, report),
         }
-    }
-
-    pub(crate) fn rules(&self, bucket: &BucketName) -> Result<Vec<LifecycleRule>, Refusal> {
-        Ok(self.txn.get(&keys::lifecycle(bucket))?.unwrap_or_default())
     }
 
     fn store_for_bucket<T: bincode::Encode>(
@@ -68,47 +78,77 @@ impl Context<'_> {
         Ok(Response::Done)
     }
 
-    fn set_rule(&mut self, name: &BucketName, rule: LifecycleRule) -> Outcome {
+    /// Makes a bucket's rules `rules` and `added`.
+    pub(crate) fn add_rules(
+        &mut self,
+        name: &BucketName,
+        mut rules: Vec<LifecycleRule>,
+        added: Vec<LifecycleRule>,
+    ) -> Outcome {
         let bucket = self.bucket(name)?;
-        check_label("the id of a rule", &rule.id)?;
-        rule.objects.check()?;
-        if let Some(to) = rule.destination() {
-            check_destination(&self.derived.topology, &bucket, to)?;
-            self.start_indexing()?;
-        } else if rule.objects.older_than_ms == 0 {
-            return Err(RpcError::new(ErrorCode::OutOfBounds, "this rule would expire every object at once")
+        check_limit("rules per bucket", rules.len() + added.len(), MAX_RULES)?;
+        for rule in &added {
+            check_label("the id of a rule", &rule.id)?;
+            rule.objects.check()?;
+            check_tags(&rule.filter.tags, MAX_TAGS)?;
+            if let RuleVersions::Noncurrent { keep } = rule.filter.versions {
+                check_limit("exempt noncurrent versions", keep as usize, MAX_KEPT as usize)?;
+            }
+            if let Some(to) = rule.destination() {
+                check_destination(&self.derived.topology, &bucket, to)?;
+                self.start_indexing()?;
+            } else if rule.objects.older_than_ms == 0
+                && rule.filter.from_ms.is_none()
+                && rule.action != Action::PruneMarkers
+            {
+                return Err(RpcError::new(
+                    ErrorCode::OutOfBounds,
+                    "this rule would expire every object at once",
+                )
                 .hint("give an age, such as 90days")
                 .into());
+            }
         }
-        let mut rules = self.rules(name)?;
-        rules.retain(|other| other.id != rule.id);
-        rules.push(rule);
-        check_limit("rules per bucket", rules.len(), MAX_RULES)?;
+        rules.extend(added);
         self.store_for_bucket(keys::LIFECYCLES, keys::lifecycle(name), rules)
     }
 
     /// Removes those of the objects that the bucket's rules expire now. The leader may have seen other rules or objects.
-    pub(crate) fn expire_objects(&mut self, name: &BucketName, objects: &[ObjectName]) -> Outcome {
-        let bucket = self.bucket(name)?;
-        let rules = if self.derived.counters.deletion_held { Vec::new() } else { self.rules(name)? };
-        for object in objects {
-            let Some(record) = self.txn.get::<ObjectRecord>(&keys::object(name, object))? else { continue };
-            let rule = deciding_rule(
-                &rules,
-                &bucket.rules,
-                object.as_str(),
-                self.now_ms.saturating_sub(record.modified_ms),
-            );
-            if rule.is_some_and(|rule| rule.action == Action::Expire) {
-                let file = self.file(&record.file)?.0.record;
-                self.count_freed(
-                    (space_in(&self.derived.topology, &file.pools, file.size) / file.references.max(1))
-                        as i64,
-                )?;
-                self.remove_name(name, object, Condition::None, false)?;
+    pub(crate) fn expire_objects(&mut self, bucket: &BucketName, items: &[(ObjectName, Item)]) -> Outcome {
+        let record = self.bucket(bucket)?;
+        let rules = if self.derived.counters.deletion_held { Vec::new() } else { self.txn.rules(bucket)? };
+        for (name, item) in items {
+            let Some(candidate) = self.txn.candidate(bucket, &rules, name, *item)? else { continue };
+            if deciding_rule(&rules, &record.rules, &candidate, self.now_ms)
+                .is_none_or(|rule| rule.destination().is_some())
+            {
+                continue;
+            }
+            // An item that is locked stays.
+            if let Err(Refusal::Store(error)) = self.expire_item(bucket, name, *item) {
+                return Err(error.into());
             }
         }
         Ok(Response::Done)
+    }
+
+    fn expire_item(&mut self, bucket: &BucketName, name: &ObjectName, item: Item) -> Result<(), Refusal> {
+        let version = match item {
+            Item::Upload(id) => return self.end_multipart(&id),
+            Item::Current => None,
+            Item::Numbered(number) => Some(VersionId::Number(number)),
+        };
+        let wanted = VersionRef { version, ..VersionRef::latest(bucket, name) };
+        let found = self.txn.locate(&wanted)?;
+        let outcome = self
+            .change_version(&wanted, VersionChange::Delete { condition: Condition::None, bypass: false })?;
+        if let Some(Located::Version(expired)) = found.filter(|_| !outcome.is_marker) {
+            let file = self.file(&expired.record.file)?.0.record;
+            self.count_freed(
+                (space_in(&self.derived.topology, &file.pools, file.size) / file.references.max(1)) as i64,
+            )?;
+        }
+        Ok(())
     }
 
     fn report_mirror(&mut self, bucket: BucketName, name: String, report: Option<MirrorReport>) -> Outcome {

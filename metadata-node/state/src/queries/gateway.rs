@@ -3,16 +3,17 @@
 use wmall_kv::{Pair, StoreError};
 use wmall_proto::access_key::ImportedKey;
 use wmall_proto::access_key::KeyId;
-use wmall_proto::attributes::{Attributes, Multipart};
+use wmall_proto::attributes::{Attributes, Multipart, Part};
 use wmall_proto::file::ListEntry;
 use wmall_proto::rpc::QueryReply;
 use wmall_proto::rpc::batch::ResolvedObject;
-use wmall_proto::{BucketName, ObjectName, RpcError};
+use wmall_proto::sharing::{Document, Permission, Right, Sharing};
+use wmall_proto::{BucketName, NodeName, ObjectName, RpcError};
 
 use super::{MAX_LISTING, QueryError};
 use crate::commands::access_keys::StoredKey;
 use crate::commands::multipart::StoredMultipart;
-use crate::txn::decode;
+use crate::txn::{Txn, decode};
 use crate::{State, keys};
 
 fn values<T: bincode::Decode<()>>(pairs: &[Pair]) -> Result<Vec<T>, StoreError> {
@@ -54,7 +55,63 @@ impl State {
     /// Returns whether a bucket is public. Fails with `NotFound` if it does not exist.
     pub fn is_public(&self, bucket: &BucketName) -> Result<bool, QueryError> {
         self.bucket(bucket)?;
-        Ok(self.store.get(&keys::public(bucket))?.is_some())
+        Ok(self.counts_as_public(bucket)?)
+    }
+
+    pub(super) fn counts_as_public(&self, bucket: &BucketName) -> Result<bool, StoreError> {
+        Ok(self.store.get(&keys::public(bucket))?.is_some()
+            && !self.sharing(bucket)?.block.is_some_and(|block| block.ignores_public))
+    }
+
+    pub(super) fn sharing(&self, bucket: &BucketName) -> Result<Sharing, StoreError> {
+        Ok(Txn::new(&*self.store).get(&keys::sharing(bucket))?.unwrap_or_default())
+    }
+
+    /// Returns the rights in effect for a user of a gateway, or for an anonymous caller. A public bucket lets anyone read and list.
+    pub fn rights(&self, bucket: &BucketName, user: Option<&NodeName>) -> Result<Vec<Right>, StoreError> {
+        if self.is_access_held()? {
+            return Ok(Vec::new());
+        }
+        let Sharing { mut rights, block } = self.sharing(bucket)?;
+        rights.retain(|right| {
+            right
+                .user
+                .as_ref()
+                .map_or(!block.is_some_and(|block| block.ignores_rights), |holder| Some(holder) == user)
+        });
+        if self.counts_as_public(bucket)? {
+            rights.push(Right {
+                user: None,
+                prefix: String::new(),
+                is_exact: false,
+                permissions: [Permission::Read, Permission::List].into(),
+            });
+        }
+        Ok(rights)
+    }
+
+    pub(super) fn versioning(&self, bucket: &BucketName) -> Result<QueryReply, QueryError> {
+        self.bucket(bucket)?;
+        Ok(QueryReply::Versioning(Txn::new(&*self.store).versioning(bucket)?))
+    }
+
+    pub(super) fn document(&self, bucket: &BucketName, kind: Document) -> Result<QueryReply, QueryError> {
+        self.bucket(bucket)?;
+        Ok(QueryReply::Document(Txn::new(&*self.store).get(&keys::document(bucket, kind))?.flatten()))
+    }
+
+    pub(super) fn part_file(
+        &self,
+        bucket: &BucketName,
+        Multipart { name, id }: &Multipart,
+        number: u32,
+    ) -> Result<QueryReply, QueryError> {
+        let txn = Txn::new(&*self.store);
+        StoredMultipart::if_open(txn.get(&keys::multipart(id))?, &self.bucket(bucket)?, name, id)?;
+        let part: Part = txn
+            .get(&keys::multipart_part(id, number))?
+            .ok_or_else(|| RpcError::not_found(format!("part {number}")))?;
+        self.file_page(&part.file, 0).map(QueryReply::File)
     }
 
     pub(super) fn access_keys(&self, after: Option<&KeyId>) -> Result<QueryReply, QueryError> {

@@ -5,7 +5,7 @@ use wmall_proto::chunk::ChunkRecord;
 use wmall_proto::file::{FilePage, Pin};
 use wmall_proto::grant::{Enforcement, GRANT_CHUNKS, GrantKey};
 use wmall_proto::identity::Scope;
-use wmall_proto::{BucketName, ChunkId, FileId};
+use wmall_proto::{BucketName, ChunkId, FileId, NodeName};
 
 use super::QueryError;
 use crate::commands::grants::Policy;
@@ -69,10 +69,14 @@ impl State {
     /// Returns whether a public bucket refers to the file; with `as_object`, only a current object counts.
     pub fn is_published(&self, file: &FileId, as_object: bool) -> Result<bool, StoreError> {
         let kind = if as_object { "o" } else { "" };
-        let publishes = |bucket: &BucketName| {
-            Ok(self.store.get(&keys::public(bucket))?.is_some() && self.refers(bucket, kind, file)?)
-        };
+        let publishes =
+            |bucket: &BucketName| Ok(self.counts_as_public(bucket)? && self.refers(bucket, kind, file)?);
         Ok(!self.is_access_held()? && self.any_bucket(file, publishes)?)
+    }
+
+    /// Returns whether a gateway's caller has [rights](Self::rights) in a bucket that refers to the file.
+    pub fn is_shared(&self, file: &FileId, user: Option<&NodeName>) -> Result<bool, StoreError> {
+        self.any_bucket(file, |bucket| Ok(!self.rights(bucket, user)?.is_empty()))
     }
 
     /// Like [`Self::is_readable`], but removed versions and removed files do not count.

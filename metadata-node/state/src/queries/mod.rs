@@ -10,6 +10,7 @@ pub(crate) mod missing;
 pub(crate) mod places;
 pub(crate) mod ranges;
 mod upkeep;
+mod versions;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -75,6 +76,11 @@ fn object_entry(base: &[u8], (key, value): &Pair) -> Result<ObjectEntry, StoreEr
     Ok(ObjectEntry { name: name.map_err(|e| StoreError(e.to_string()))?, record: decode(value)? })
 }
 
+fn tokens(derived: &Derived, of_gateways: bool) -> QueryReply {
+    let tokens = derived.join_tokens.values().filter(|token| (token.role == Role::Gateway) == of_gateways);
+    QueryReply::Tokens(tokens.cloned().collect())
+}
+
 impl State {
     /// Runs a query. `silent` is the set of disks to treat as unavailable.
     pub fn query(&self, query: &Query, silent: &UnavailableDisks) -> Result<QueryReply, QueryError> {
@@ -93,13 +99,10 @@ impl State {
     fn answer(&self, query: &Query, silent: &UnavailableDisks) -> Result<QueryReply, QueryError> {
         let derived = self.read();
         match query {
-            Query::File { id, first } => {
-                let page = match self.file_page(id, *first) {
-                    Err(QueryError::Answer(_)) => self.derived_file(id, *first)?,
-                    page => page?,
-                };
-                Ok(QueryReply::File(page))
-            }
+            Query::File { id, first } => Ok(QueryReply::File(match self.file_page(id, *first) {
+                Err(QueryError::Answer(_)) => self.derived_file(id, *first)?,
+                page => page?,
+            })),
             Query::Object { bucket, name } => self.object(bucket, name),
             Query::Objects { bucket, prefix, after, limit } => {
                 self.objects(bucket, prefix, after.as_ref(), *limit)
@@ -138,12 +141,14 @@ impl State {
             Query::Trash { bucket, prefix, after, limit } => {
                 self.trash(bucket, prefix, after.as_ref(), *limit)
             }
-            Query::Tokens | Query::GatewayTokens => {
-                let of_gateways = matches!(query, Query::GatewayTokens);
-                let tokens =
-                    derived.join_tokens.values().filter(|token| (token.role == Role::Gateway) == of_gateways);
-                Ok(QueryReply::Tokens(tokens.cloned().collect()))
-            }
+            Query::Tokens => Ok(tokens(&derived, false)),
+            Query::GatewayTokens => Ok(tokens(&derived, true)),
+            Query::Versions(listing) => self.versions(&derived.topology, listing),
+            Query::Versioning(bucket) => self.versioning(bucket),
+            Query::Sharing(bucket) => self.bucket(bucket).and(Ok(QueryReply::Sharing(self.sharing(bucket)?))),
+            Query::Document(bucket, kind) => self.document(bucket, *kind),
+            Query::Permits(bucket, ..) => self.bucket(bucket).map(|_| QueryReply::WouldSucceed),
+            Query::PartFile(bucket, upload, number) => self.part_file(bucket, upload, *number),
             Query::Users { after, limit } => {
                 let after = after.as_ref().map(keys::user);
                 let (pairs, more) = self.page(keys::USERS, after.as_deref(), *limit)?;
@@ -166,8 +171,8 @@ impl State {
             Query::ImportedKeys(after) => self.imported_keys(after.as_ref()),
             Query::AccessHeld => Ok(QueryReply::AccessHeld(self.is_access_held()?)),
             Query::Enforcement => Ok(QueryReply::Enforcement(self.enforcement()?)),
-            Query::Grant { .. } | Query::Salvage { .. } => {
-                Err(RpcError::internal("a grant depends on its caller").into())
+            Query::Grant { .. } | Query::Salvage { .. } | Query::Inspect { .. } => {
+                Err(RpcError::internal("the result depends on its caller").into())
             }
             // Only the leader knows which nodes are responsive.
             Query::Drain(_)
@@ -177,6 +182,7 @@ impl State {
             | Query::Jobs
             | Query::Holdings
             | Query::Upkeep
+            | Query::Traffic
             | Query::MovePlan(..)
             | Query::Layout
             | Query::Grades(_)

@@ -6,18 +6,21 @@ use std::collections::BTreeMap;
 
 use wmall_kv::StoreError;
 use wmall_placement::Savings;
+use wmall_proto::attributes::Multipart;
 use wmall_proto::capacity::UsageSample;
 use wmall_proto::file::{ObjectRecord, TrashRecord};
 use wmall_proto::health::MirrorStatus;
 use wmall_proto::lifecycle::{
-    Cursor, Destination, LifecycleRule, MoveJob, MovePlan, MoveRequest, Selection, deciding_rule,
+    Cursor, Destination, LifecycleRule, MoveJob, MovePlan, MoveRequest, Selection, Standing, deciding_rule,
 };
 use wmall_proto::pool::Bucket;
 use wmall_proto::rpc::QueryReply;
 use wmall_proto::{BucketName, FileId, ObjectName, PoolId};
 
 use super::{MAX_LISTING, QueryError, object_entry};
+use crate::command::Item;
 use crate::file_pools::{check_destination, placement, space_in, unneeded_pools};
+use crate::history::HistoryEntry;
 use crate::lists::StoredFile;
 use crate::txn::{Txn, decode};
 use crate::{State, keys};
@@ -36,7 +39,7 @@ pub struct DuePage {
     /// The bucket's `made_at`.
     pub bucket: u64,
     pub moves: BTreeMap<FileId, DueMove>,
-    pub expired: Vec<ObjectName>,
+    pub expired: Vec<(ObjectName, Item)>,
     /// What the rules will free later.
     pub savings: Savings,
     /// `None` at the end of the bucket.
@@ -59,8 +62,9 @@ impl RuleKind {
 
 struct Version {
     name: ObjectName,
-    record: ObjectRecord,
-    is_current: bool,
+    item: Item,
+    /// `None` for a delete marker or an upload.
+    record: Option<ObjectRecord>,
 }
 
 fn shared_prefix(rules: &[LifecycleRule]) -> &str {
@@ -93,7 +97,7 @@ impl State {
 
     pub(super) fn lifecycle(&self, bucket: &BucketName) -> Result<Vec<LifecycleRule>, QueryError> {
         self.bucket(bucket)?;
-        Ok(Txn::new(&*self.store).get(&keys::lifecycle(bucket))?.unwrap_or_default())
+        Ok(Txn::new(&*self.store).rules(bucket)?)
     }
 
     /// Returns the usage samples as they would be without moves and expiries.
@@ -108,29 +112,48 @@ impl State {
         Ok(samples)
     }
 
-    /// Returns the next objects with a prefix, and after those the removed versions.
-    fn versions(
+    /// Returns the next items with a prefix: uploads, delete markers, objects and removed versions, in the order of their keys.
+    fn items(
         &self,
-        bucket: &BucketName,
+        bucket: &Bucket,
         prefix: &str,
         cursor: &Cursor,
     ) -> Result<(Vec<Version>, Option<Cursor>), StoreError> {
-        let trash = keys::trash_of(bucket);
-        let is_current = !cursor.0.starts_with(&trash);
-        let base = if is_current { keys::objects(bucket) } else { trash.clone() };
-        let (mut pairs, more) =
-            self.page(&[&base, prefix.as_bytes()].concat(), Some(&cursor.0), MAX_LISTING)?;
-        let mut versions = Vec::with_capacity(pairs.len());
-        for pair in &pairs {
-            if is_current {
-                let entry = object_entry(&base, pair)?;
-                versions.push(Version { name: entry.name, record: entry.record, is_current });
-            } else if let Some((_, name, _)) = keys::parse_trash(&pair.0) {
-                versions.push(Version { name, record: decode::<TrashRecord>(&pair.1)?.object, is_current });
+        let name = &bucket.name;
+        let mut pairs = Vec::new();
+        for base in [
+            keys::multiparts_of(bucket.made_at),
+            keys::histories(name),
+            keys::objects(name),
+            keys::trash_of(name),
+        ] {
+            let room = MAX_LISTING as usize - pairs.len();
+            if room > 0 && base.first() >= cursor.0.first() {
+                let after = Some(&cursor.0[..]).filter(|after| after.starts_with(&base));
+                pairs.extend(self.store.scan(&[&base, prefix.as_bytes()].concat(), after, room)?);
             }
         }
-        let next = if more { pairs.pop().map(|(key, _)| key) } else { is_current.then_some(trash) };
-        Ok((versions, next.map(Cursor)))
+        let mut versions = Vec::with_capacity(pairs.len());
+        for pair @ (key, value) in &pairs {
+            if key.starts_with(&keys::objects(name)) {
+                let entry = object_entry(&keys::objects(name), pair)?;
+                versions.push(Version { name: entry.name, item: Item::Current, record: Some(entry.record) });
+            } else if key.starts_with(&keys::multiparts_of(bucket.made_at)) {
+                let Multipart { name, id } = decode(value)?;
+                versions.push(Version { name, item: Item::Upload(id), record: None });
+            } else if let Some((_, object, number)) = keys::parse_trash(key) {
+                if key.starts_with(&keys::trash_of(name)) {
+                    versions.push(Version {
+                        name: object,
+                        item: Item::Numbered(number),
+                        record: Some(decode::<TrashRecord>(value)?.object),
+                    });
+                } else if let HistoryEntry { number, marker_ms: Some(_), .. } = decode(value)? {
+                    versions.push(Version { name: object, item: Item::Numbered(number), record: None });
+                }
+            }
+        }
+        Ok((versions, pairs.into_iter().nth(MAX_LISTING as usize - 1).map(|(key, _)| Cursor(key))))
     }
 
     /// Returns the move of a version's file, unless nothing would change. A file with several names also stays if the
@@ -145,7 +168,7 @@ impl State {
         let topology = self.topology();
         let pool = check_destination(&topology, bucket, to)?;
         let txn = Txn::new(&*self.store);
-        let id = version.record.file;
+        let Some(ObjectRecord { file: id, .. }) = version.record else { return Ok(None) };
         let Some(StoredFile { mut record, .. }) =
             txn.get::<StoredFile>(&keys::file(&id))?.filter(|file| file.record.pools != [pool])
         else {
@@ -182,11 +205,15 @@ impl State {
     ) -> Result<DuePage, QueryError> {
         let bucket = self.bucket(&request.bucket)?;
         check_destination(&self.topology(), &bucket, &request.to)?;
-        let (versions, next) = self.versions(&bucket.name, &request.objects.prefix, cursor)?;
+        let (versions, next) = self.items(&bucket, &request.objects.prefix, cursor)?;
         let is_whole = request.objects == Selection::default();
         let mut page = DuePage { bucket: bucket.made_at, next, ..DuePage::default() };
         for version in versions {
-            if is_whole || version.record.modified_ms.saturating_add(request.objects.older_than_ms) <= at_ms {
+            if is_whole
+                || version.record.as_ref().is_some_and(|record| {
+                    record.modified_ms.saturating_add(request.objects.older_than_ms) <= at_ms
+                })
+            {
                 page.moves.extend(self.due_move(&bucket, version, &request.to, &[])?);
             }
         }
@@ -214,34 +241,37 @@ impl State {
         let mut rules = self.lifecycle(name)?;
         rules.sort_by_key(|rule| (rule.age_ms(&bucket.rules), rule.objects.prefix.len()));
         let pool_of = |rule: &LifecycleRule| Some(topology.pool_named(&rule.destination()?.pool)?.id);
-        let (versions, next) = self.versions(name, shared_prefix(&rules), cursor)?;
+        let (versions, next) = self.items(&bucket, shared_prefix(&rules), cursor)?;
         let mut page = DuePage { bucket: bucket.made_at, next, ..DuePage::default() };
+        let txn = Txn::new(&*self.store);
+        let moves = Vec::from_iter(rules.iter().filter(|rule| rule.destination().is_some()).cloned());
+        let keeps_expired = txn.versioning(name)?.is_enabled();
         for version in versions {
-            let age_ms = now_ms.saturating_sub(version.record.modified_ms);
-            let mut space = space_in(&topology, &[bucket.pool], version.record.size);
-            for rule in rules
-                .iter()
-                .filter(|rule| version.is_current && version.name.as_str().starts_with(&rule.objects.prefix))
-            {
-                let after = if space == 0 {
-                    0
-                } else {
-                    space_in(&topology, pool_of(rule).as_slice(), version.record.size)
+            let Some(candidate) = txn.candidate(name, &rules, &version.name, version.item)? else { continue };
+            let size = candidate.size.filter(|_| candidate.standing != Standing::Removed).unwrap_or(0);
+            let mut space = space_in(&topology, &[bucket.pool], size);
+            let frees = |rule: &&LifecycleRule| {
+                rule.destination().is_some() || !(keeps_expired && version.item == Item::Current)
+            };
+            for rule in rules.iter().filter(frees) {
+                let Some(due_ms) = rule.due_ms(&bucket.rules, &candidate).filter(|_| space > 0) else {
+                    continue;
                 };
+                let after = space_in(&topology, pool_of(rule).as_slice(), size);
                 let delay_ms = if after == 0 { bucket.rules.undelete_ms } else { 0 };
                 page.savings.add(
-                    age_ms,
-                    rule.age_ms(&bucket.rules).saturating_add(delay_ms),
+                    now_ms.saturating_sub(candidate.written_ms),
+                    (due_ms - candidate.written_ms).saturating_add(delay_ms),
                     space as i64 - after as i64,
                 );
                 space = after;
             }
-            let deciding = deciding_rule(&rules, &bucket.rules, version.name.as_str(), age_ms);
-            let Some(rule) = deciding.filter(|rule| RuleKind::of(rule) == kind) else {
-                continue;
-            };
+            let is_locked = txn.is_locked(&bucket, &version.name, version.item, now_ms)?;
+            let deciding =
+                deciding_rule(if is_locked { &moves } else { &rules }, &bucket.rules, &candidate, now_ms);
+            let Some(rule) = deciding.filter(|rule| RuleKind::of(rule) == kind) else { continue };
             let Some(to) = rule.destination() else {
-                page.expired.extend(version.is_current.then_some(version.name));
+                page.expired.push((version.name, version.item));
                 continue;
             };
             let later = Vec::from_iter(

@@ -17,7 +17,7 @@ pub(super) fn named(chunks: &[u64], name: &str, condition: Condition) -> Command
     command
 }
 
-fn file_of(chunks: &[u64]) -> FileId {
+pub(super) fn file_of(chunks: &[u64]) -> FileId {
     match file(chunks.iter().map(|&n| chunk(n, &[])).collect(), Ack::All) {
         Command::CommitFile { file, .. } => file.id,
         other => panic!("{other:?}"),

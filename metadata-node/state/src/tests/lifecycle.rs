@@ -120,6 +120,7 @@ impl Machine {
 
     fn add_rule(&mut self, prefix: &str, older_than_ms: u64, action: Action) {
         let rule = LifecycleRule {
+            filter: Default::default(),
             id: self.index.to_string(),
             objects: Selection { prefix: prefix.into(), older_than_ms },
             action,
@@ -127,7 +128,7 @@ impl Machine {
         self.run(Command::Upkeep(UpkeepCommand::SetRule(b(), rule))).unwrap();
     }
 
-    fn apply_rules(&mut self) -> usize {
+    pub(super) fn apply_rules(&mut self) -> usize {
         let kinds = [crate::RuleKind::Expire, crate::RuleKind::Move].into_iter();
         kinds
             .map(|kind| {
@@ -186,7 +187,11 @@ fn rules_act_by_age_and_retention_wins() {
     for pool in [1, 2, 3, 3, 3] {
         m.apply_rules();
         assert_eq!((m.apply_rules(), m.pools_of_content(0)), (0, vec![pool]));
-        m.run(Command::ExpireObjects(b(), vec!["x".parse().unwrap(), "y".parse().unwrap()])).unwrap();
+        m.run(Command::ExpireObjects(
+            b(),
+            ["x", "y"].map(|name| (name.parse().unwrap(), crate::command::Item::Current)).into(),
+        ))
+        .unwrap();
         assert!(m.is_stored(b(), "x"));
         m.wait(1000);
     }

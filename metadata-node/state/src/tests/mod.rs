@@ -16,6 +16,7 @@ mod parts;
 mod rebuild;
 mod simulation;
 mod stripes;
+mod versions;
 
 use std::collections::BTreeMap;
 

@@ -6,12 +6,14 @@ use wmall_metadata_node::SnapshotSummary;
 use wmall_proto::identity::Scope;
 use wmall_proto::pool::RETAIN_FOREVER_MS;
 use wmall_proto::release::{GATEWAYS, GUARDED_RESTORES};
+use wmall_proto::versions::Versioning;
 
 use crate::cmd::context::Context;
+use crate::cmd::render::show_versioning;
 use crate::exit::Failure;
 use crate::output::table;
 
-pub(super) const WARNING: &str = "warning: scopes, access keys, public buckets, retention and, below feature level 7, \
+pub(super) const WARNING: &str = "warning: scopes, access keys, public buckets, rights, retention, locks and, below feature level 7, \
     revocations are as in the snapshot; review them with `wmall meta allow-access --dry-run`, and repeat later changes";
 
 /// A snapshot that was restored.
@@ -26,7 +28,7 @@ pub(crate) struct Restored {
 /// A right or a rule that may have changed since the backup.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct Reviewed {
-    /// `revoked`, `user`, `access key` or `bucket`.
+    /// `revoked`, `user`, `access key`, `bucket`, `right` or `versioning`.
     kind: &'static str,
     name: String,
     state: String,
@@ -60,6 +62,13 @@ pub(super) async fn allow_access(context: &Context, dry_run: bool) -> Result<(),
             &bucket.name,
             format!("{}, retention {retention}", if is_public { "PUBLIC" } else { "private" }),
         );
+        for right in store.sharing(bucket.name.clone()).await?.rights {
+            add("right", &bucket.name, right.to_string());
+        }
+        match store.versioning(bucket.name.clone()).await? {
+            Versioning::Off => {}
+            versioning => add("versioning", &bucket.name, show_versioning(versioning)),
+        }
     }
     context.format.print(&all, |all| {
         table(
@@ -68,7 +77,9 @@ pub(super) async fn allow_access(context: &Context, dry_run: bool) -> Result<(),
         )
     })?;
     if dry_run {
-        context.confirm("correct these with `wmall node revoke`, `user set`, `key rm` and `bucket set`");
+        context.confirm(
+            "correct these with `wmall node revoke`, `user set`, `key rm`, `bucket set` and `bucket rights`",
+        );
     } else if level >= GUARDED_RESTORES {
         store.allow_access().await?;
         context.confirm("the gateways now accept these access keys, and serve the public buckets");

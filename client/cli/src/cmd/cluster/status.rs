@@ -1,7 +1,7 @@
 //! `wmall status`: prints a summary of the cluster.
 
 use wmall_client::Client;
-use wmall_proto::health::heard;
+use wmall_proto::health::{GatewayTraffic, heard};
 use wmall_proto::status::ClusterStatus;
 use wmall_runtime::live::BY_HAND;
 
@@ -11,15 +11,33 @@ use crate::exit::Failure;
 use crate::format::Format;
 use crate::output::{bytes, table};
 
+/// The state of the cluster.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+pub(crate) struct ShownStatus {
+    #[serde(flatten)]
+    status: ClusterStatus,
+    /// The gateways that should be running.
+    gateways: Vec<GatewayTraffic>,
+}
+
 pub(crate) async fn status(context: &Context) -> Result<(), Failure> {
     let store = context.connect().await?;
     let status = store.status().await?;
+    let gateways = store.traffic().await?;
     let changed =
         if context.format == Format::Table { changed_settings(&store, &status).await } else { String::new() };
     store.close().await;
     let halt = if context.format == Format::Table { chain_halt(context).await? } else { None };
     let halt = halt.map(|halt| format!("{halt}\nThe store: ")).unwrap_or_default();
-    context.format.print(&status, |status| format!("{halt}{}{changed}", describe(status)))
+    let rows = gateways.iter().map(|gateway| gateway.cells(bytes).to_vec());
+    let traffic = if gateways.is_empty() {
+        String::new()
+    } else {
+        format!("\n\n{}", table(&GatewayTraffic::COLUMNS, rows))
+    };
+    context.format.print(&ShownStatus { status, gateways }, |shown| {
+        format!("{halt}{}{traffic}{changed}", describe(&shown.status))
+    })
 }
 
 /// Says why the configured chain produces no blocks, if it does not.

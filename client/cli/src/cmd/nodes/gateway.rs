@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use wmall_gateway::Config;
+use wmall_gateway::{Config, ConfigFile};
 use wmall_proto::Role;
 use wmall_runtime::tls::{Tls, TlsFiles};
 
@@ -65,7 +65,7 @@ async fn init(args: GatewayJoinArgs) -> Result<(), Failure> {
 pub(crate) async fn gateway(context: &Context, command: RoleCommand<GatewayJoinArgs>) -> Result<(), Failure> {
     match command {
         RoleCommand::Init(args) => init(args).await,
-        RoleCommand::ShowConfig => show_config::<Config>(context),
+        RoleCommand::ShowConfig => show_config::<ConfigFile>(context),
         RoleCommand::CheckConfig => {
             let file = context.role_config()?;
             node_config::report(
@@ -76,10 +76,10 @@ pub(crate) async fn gateway(context: &Context, command: RoleCommand<GatewayJoinA
         }
         RoleCommand::Run { exit_with_parent } => {
             let file = context.role_config()?;
-            let config = Config::load(file)?;
+            let config = ConfigFile::load(file)?;
             wmall_runtime::logging::init_node(&config.log, &config.traces, "gateway", config.name.as_str());
-            role::reload_on_hangup(file, config.clone(), Config::load)?;
-            wmall_gateway::run(config, role::shutdown(exit_with_parent)?)
+            role::reload_on_hangup(file, config.clone(), ConfigFile::load)?;
+            wmall_gateway::run_file(config, role::shutdown(exit_with_parent)?)
                 .await
                 .map_err(|e| Failure::role("gateway", &*e))
         }

@@ -30,7 +30,7 @@ pub(crate) fn show(context: &Context, with_origin: bool) -> Result<(), Failure> 
     } else if has(&["disks", "zone"]) {
         settings::<wmall_data_node::RawConfig>(&file)
     } else if has(&["listen"]) && has(&["metadata"]) {
-        settings::<wmall_gateway::Config>(&file)
+        settings::<wmall_gateway::ConfigFile>(&file)
     } else if has(&["name", "listen"]) {
         settings::<wmall_chain::RawConfig>(&file)
     } else {

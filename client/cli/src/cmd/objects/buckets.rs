@@ -4,14 +4,17 @@ use clap::Subcommand;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use wmall_client::{Client, ClientError};
 use wmall_proto::pool::{Bucket, BucketChange, BucketRules};
+use wmall_proto::sharing::Setting;
+use wmall_proto::versions::Versioning;
 use wmall_proto::{BucketName, ErrorCode, PoolName, Scheme};
 
 use super::lifecycle::{self, LifecycleCommand, MoveArgs};
+use super::rights::{self, RightsCommand};
 use crate::cmd::context::Context;
 use crate::cmd::parse::{
     Quota, parse_duration, parse_groups, parse_quota, parse_quota_bytes, parse_retention,
 };
-use crate::cmd::render::grades;
+use crate::cmd::render::{grades, show_versioning};
 use crate::exit::Failure;
 use crate::output::{bytes, table, time};
 
@@ -53,7 +56,7 @@ pub(crate) enum BucketCommand {
         #[command(flatten)]
         rules: BucketRuleArgs,
     },
-    /// Change a bucket's retention, undelete period, quotas or public access.
+    /// Change a bucket's retention, undelete period, quotas, versioning or public access.
     ///
     /// Settings that are not given keep their values.
     Set {
@@ -62,6 +65,9 @@ pub(crate) enum BucketCommand {
         /// Let anonymous callers of a gateway read and list the bucket. `--public=false` ends that.
         #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_name = "BOOL")]
         public: Option<bool>,
+        /// Keep every replaced or removed version until it is deleted. `--versioning=false` suspends that.
+        #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_name = "BOOL")]
+        versioning: Option<bool>,
         #[command(flatten)]
         rules: BucketRuleArgs,
     },
@@ -86,6 +92,9 @@ pub(crate) enum BucketCommand {
     /// Manage the rules that move or expire objects by age.
     #[command(subcommand)]
     Lifecycle(LifecycleCommand),
+    /// Manage the rights by prefix that callers of a gateway have in addition to their scopes.
+    #[command(subcommand)]
+    Rights(RightsCommand),
     /// Remove an empty bucket.
     Rm {
         /// Name of the bucket.
@@ -184,11 +193,15 @@ pub(crate) async fn bucket(context: &Context, command: BucketCommand) -> Result<
             store.close().await;
             return Ok(());
         }
-        BucketCommand::Set { name, public, rules } => {
+        BucketCommand::Set { name, public, versioning, rules } => {
+            if let Some(is_enabled) = versioning {
+                let wanted = if is_enabled { Versioning::Enabled } else { Versioning::Suspended };
+                store.configure(name.clone(), Setting::Versioning(wanted)).await?;
+            }
             if let Some(public) = public {
                 store.set_public(name.clone(), public).await?;
             }
-            if public.is_none() || change(&rules) != BucketChange::default() {
+            if public.or(versioning).is_none() || change(&rules) != BucketChange::default() {
                 store.change_bucket(name.clone(), change(&rules)).await?;
             }
             store.close().await;
@@ -211,6 +224,11 @@ pub(crate) async fn bucket(context: &Context, command: BucketCommand) -> Result<
             store.close().await;
             return Ok(());
         }
+        BucketCommand::Rights(command) => {
+            rights::run(context, &store, command).await?;
+            store.close().await;
+            return Ok(());
+        }
         BucketCommand::Ls => store.buckets().await?,
         BucketCommand::Grades { name } => {
             let counts = store.bucket_grades(name).await?;
@@ -219,15 +237,31 @@ pub(crate) async fn bucket(context: &Context, command: BucketCommand) -> Result<
         }
         BucketCommand::Show { name } => vec![store.bucket(name).await?],
     };
-    let (topology, buckets) = (store.current_topology().await?, with_visibility(&store, buckets).await?);
+    show(context, &store, buckets).await
+}
+
+async fn show(context: &Context, store: &Client, buckets: Vec<Bucket>) -> Result<(), Failure> {
+    let topology = store.current_topology().await?;
+    let buckets = with_settings(store, buckets).await?;
     store.close().await;
     let pool = |b: &Bucket| {
         topology.pools.get(&b.pool).map_or_else(|| b.pool.0.to_string(), |t| t.pool.name.to_string())
     };
     context.format.print(&buckets, |buckets| {
         table(
-            &["name", "pool", "objects", "bytes", "removed", "retention", "undelete", "created", "public"],
-            buckets.iter().map(|ShownBucket { bucket: b, public }| {
+            &[
+                "name",
+                "pool",
+                "objects",
+                "bytes",
+                "removed",
+                "retention",
+                "undelete",
+                "created",
+                "public",
+                "versioning",
+            ],
+            buckets.iter().map(|ShownBucket { bucket: b, public, versioning }| {
                 let of = |used: String, quota: Option<String>| match quota {
                     Some(quota) => format!("{used} of {quota}"),
                     None => used,
@@ -247,6 +281,7 @@ pub(crate) async fn bucket(context: &Context, command: BucketCommand) -> Result<
                     undelete,
                     time(b.created_ms),
                     public,
+                    show_versioning(*versioning),
                 ]
             }),
         )
@@ -260,9 +295,11 @@ pub(crate) struct ShownBucket {
     bucket: Bucket,
     /// Whether anonymous callers of a gateway may read and list the bucket.
     public: bool,
+    /// Whether the bucket keeps and locks versions.
+    versioning: Versioning,
 }
 
-async fn with_visibility(store: &Client, buckets: Vec<Bucket>) -> Result<Vec<ShownBucket>, ClientError> {
+async fn with_settings(store: &Client, buckets: Vec<Bucket>) -> Result<Vec<ShownBucket>, ClientError> {
     const CONCURRENT: usize = 16;
     let may_be_public = store.supports_gateways().await?;
     let show = |bucket: Bucket| async move {
@@ -271,7 +308,11 @@ async fn with_visibility(store: &Client, buckets: Vec<Bucket>) -> Result<Vec<Sho
                 Err(error) if error.code() == ErrorCode::NotFound => false,
                 result => result?,
             };
-        Ok(ShownBucket { bucket, public })
+        let versioning = match store.versioning(bucket.name.clone()).await {
+            Err(error) if error.code() == ErrorCode::NotFound => Versioning::Off,
+            result => result?,
+        };
+        Ok(ShownBucket { bucket, public, versioning })
     };
     stream::iter(buckets).map(show).buffered(CONCURRENT).try_collect().await
 }

@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use clap::{ArgGroup, Args, Subcommand};
 use wmall_client::Client;
-use wmall_proto::lifecycle::{Action, Destination, LifecycleRule, MovePlan, MoveRequest, Selection};
+use wmall_proto::lifecycle::{
+    Action, Destination, LifecycleRule, MovePlan, MoveRequest, RuleFilter, RuleVersions, Selection,
+};
 use wmall_proto::{BucketName, PoolName};
 use wmall_runtime::human::show_ms;
 
@@ -13,7 +15,7 @@ use crate::cmd::context::Context;
 use crate::cmd::parse::{parse_bucket, parse_bytes, parse_duration};
 use crate::cmd::render::fields;
 use crate::exit::Outcome;
-use crate::output::{bytes, table};
+use crate::output::{bytes, table, time};
 
 #[derive(Debug, Args)]
 pub(crate) struct ObjectArgs {
@@ -120,7 +122,8 @@ pub(super) async fn run(context: &Context, store: &Client, command: LifecycleCom
     match command {
         LifecycleCommand::Set { objects, id, pool, .. } => {
             let action = pool.map_or(Action::Expire, |pool| Action::Move(objects.destination(pool)));
-            let rule = LifecycleRule { id, objects: objects.selection(), action };
+            let rule =
+                LifecycleRule { id, objects: objects.selection(), action, filter: RuleFilter::default() };
             store.set_rule(objects.name.clone(), rule.clone()).await?;
             context.confirm(format!("set rule {} of bucket {}", rule.id, objects.name));
             if rule.age_ms(&store.bucket(objects.name).await?.rules) > rule.objects.older_than_ms {
@@ -135,7 +138,7 @@ pub(super) async fn run(context: &Context, store: &Client, command: LifecycleCom
         }
         LifecycleCommand::Ls { name } => {
             let row = |rule: &LifecycleRule| {
-                let action = rule.destination().map_or("expire".into(), |to| format!("move to {}", to.pool));
+                let action = describe_action(rule);
                 let rate = rule
                     .destination()
                     .and_then(|to| to.bytes_per_second)
@@ -154,4 +157,23 @@ pub(super) async fn run(context: &Context, store: &Client, command: LifecycleCom
         }
     }
     Ok(())
+}
+
+fn describe_action(LifecycleRule { action, filter, .. }: &LifecycleRule) -> String {
+    let mut parts = vec![match action {
+        Action::Move(to) => format!("move to {}", to.pool),
+        Action::Expire => "expire".into(),
+        Action::PruneMarkers => "prune delete markers".into(),
+        Action::AbortUploads => "abort uploads".into(),
+    }];
+    if let RuleVersions::Noncurrent { keep } = filter.versions {
+        parts.push("noncurrent versions".into());
+        parts.extend((keep > 0).then(|| format!("except the newest {keep}")));
+    }
+    parts.extend(filter.tags.iter().map(|(key, value)| format!("tag {key}={value}")));
+    parts.extend(filter.larger_than.map(|size| format!("over {}", bytes(size))));
+    parts.extend(filter.smaller_than.map(|size| format!("under {}", bytes(size))));
+    parts.extend(filter.from_ms.map(|ms| format!("from {}", time(ms))));
+    parts.extend(filter.is_disabled.then(|| "disabled".into()));
+    parts.join(", ")
 }

@@ -1,6 +1,7 @@
 //! `wmall ls`: lists a bucket's objects or its noncurrent versions.
 
 use wmall_proto::file::{ListEntry, ObjectEntry, TrashEntry};
+use wmall_proto::versions::{KEPT_MS, ObjectLock, VersionEntry, VersionKind, VersionListing};
 use wmall_proto::{BucketName, ObjectName};
 
 use crate::cmd::context::Context;
@@ -31,14 +32,29 @@ pub(crate) struct LsArgs {
     /// With --removed, continue after this version of the name given in --after, instead of at the next name.
     #[arg(long, value_name = "VERSION", requires_all = ["after", "removed"])]
     pub(crate) former: Option<u64>,
+    /// List the versions and delete markers of each object with their locks, as S3 clients see them.
+    #[arg(long, conflicts_with = "removed")]
+    pub(crate) versions: bool,
 }
 
 /// Lists objects page by page, until the end or `--limit`.
 pub(crate) async fn ls(context: &Context, args: LsArgs) -> Result<(), Failure> {
-    let LsArgs { place, limit, after, delimiter, removed, former } = args;
+    let LsArgs { place, limit, after, delimiter, removed, former, versions } = args;
     let (bucket, prefix) = place.split_once('/').unwrap_or((&place, ""));
     let bucket = parse_bucket(bucket).map_err(Failure::usage)?;
     let mut left = limit.unwrap_or(u64::MAX);
+    if versions {
+        let listing = VersionListing {
+            bucket,
+            prefix: prefix.into(),
+            delimiter: delimiter.unwrap_or_default(),
+            after,
+            after_version: None,
+            with_history: true,
+            limit: 0,
+        };
+        return ls_versions(context, listing, left).await;
+    }
     if removed {
         // Entries are sorted by name, then by version, oldest first.
         let after = after.map(|name| (name, former.unwrap_or(u64::MAX)));
@@ -113,7 +129,59 @@ async fn ls_removed(
 
 fn removed_row(entry: &TrashEntry) -> Vec<String> {
     let object = &entry.record.object;
-    let (removed, due) = (time(entry.record.removed_ms), time(entry.record.due_ms));
+    let removed = time(entry.record.removed_ms);
+    let due = if entry.record.due_ms == KEPT_MS { "kept".into() } else { time(entry.record.due_ms) };
     let (version, name) = (entry.version.to_string(), entry.name.to_string());
     vec![bytes(object.size), removed, due, version, name, object.file.to_string()]
+}
+
+async fn ls_versions(context: &Context, mut request: VersionListing, mut left: u64) -> Result<(), Failure> {
+    let store = context.connect().await?;
+    let mut listing =
+        Listing::new(context.format, &["size", "modified", "version", "latest", "lock", "name", "cid"]);
+    let mut more = true;
+    while more && left > 0 {
+        request.limit = left.min(PAGE) as u32;
+        let (entries, goes_on) = store.versions(request.clone()).await?;
+        listing.page(&entries, version_row)?;
+        left = left.saturating_sub(entries.len() as u64);
+        more = goes_on;
+        request.after = entries.last().map(|last| last.name.clone());
+        request.after_version = entries.last().map(|last| last.version);
+    }
+    store.close().await;
+    if more {
+        eprintln!("there are more versions; raise --limit");
+    }
+    listing.end()
+}
+
+fn show_lock(lock: &ObjectLock) -> String {
+    let retention = lock.retention.map(|retention| match retention.until_ms {
+        KEPT_MS => format!("{} forever", retention.mode.as_str()),
+        until_ms => format!("{} until {}", retention.mode.as_str(), time(until_ms)),
+    });
+    let all = Vec::from_iter(retention.into_iter().chain(lock.legal_hold.then(|| "legal hold".into())));
+    if all.is_empty() { "-".into() } else { all.join(", ") }
+}
+
+fn version_row(entry: &VersionEntry) -> Vec<String> {
+    let name = entry.name.to_string();
+    let version = entry.version.to_string();
+    let latest = if entry.is_latest { "yes" } else { "no" }.into();
+    match &entry.kind {
+        VersionKind::Object { record, lock, .. } => vec![
+            bytes(record.size),
+            time(record.modified_ms),
+            version,
+            latest,
+            show_lock(lock),
+            name,
+            record.file.to_string(),
+        ],
+        VersionKind::DeleteMarker { modified_ms } => {
+            vec!["-".into(), time(*modified_ms), version, latest, "-".into(), name, "(delete marker)".into()]
+        }
+        VersionKind::Prefix => ["-", "-", "-", "-", "-", &name, "-"].map(String::from).into(),
+    }
 }

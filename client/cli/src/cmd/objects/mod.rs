@@ -9,6 +9,7 @@ pub(crate) mod mirror;
 mod part_file;
 pub(crate) mod proof;
 pub(crate) mod remove;
+mod rights;
 pub(crate) mod seal;
 pub(crate) mod transfer;
 pub(crate) mod tree;

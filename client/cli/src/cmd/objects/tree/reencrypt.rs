@@ -2,12 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use schemars::JsonSchema;
 use serde::Serialize;
 use wmall_client::{KeyringChange, SealKeys};
+use wmall_proto::file::TrashEntry;
 use wmall_proto::ids::to_hex;
+use wmall_proto::versions::{KEPT_MS, Versioning};
 use wmall_proto::{BucketName, ErrorCode, FileId};
 
 use super::compare::Objects;
@@ -25,7 +28,7 @@ pub(crate) struct ReencryptArgs {
     /// Only count the objects and removed versions of each key.
     #[arg(long, conflicts_with_all = ["purge_removed", "strict"])]
     dry_run: bool,
-    /// Permanently delete the removed and replaced versions that have an earlier key.
+    /// Permanently delete the removed and replaced versions that have an earlier key, except those that versioning keeps.
     #[arg(long)]
     purge_removed: bool,
     /// As the owner, then make readers reject all objects that release 0.2.0 writes. This cannot be undone.
@@ -54,6 +57,8 @@ struct Pass {
     /// The ids of the keys, the current one last.
     ids: Vec<[u8; 8]>,
     purges: bool,
+    /// Number of noncurrent versions with an earlier key.
+    kept: AtomicU64,
     counts: Mutex<BTreeMap<String, KeyUse>>,
 }
 
@@ -83,19 +88,21 @@ impl Pass {
         moved.map(|()| Outcome::Uploaded(size))
     }
 
-    async fn version(self: Arc<Self>, name: String, file: FileId, version: u64) -> Result<Outcome, Failure> {
-        let id = match self.job.client.key_id(file).await {
+    async fn version(self: Arc<Self>, name: String, entry: TrashEntry) -> Result<Outcome, Failure> {
+        let id = match self.job.client.key_id(entry.record.object.file).await {
             Err(error) if error.code() == ErrorCode::NotFound => {
                 return Ok(Outcome::Skipped("it has expired"));
             }
             id => id?,
         };
-        if id == self.current() || !self.purges || !self.ids.contains(&id) {
+        let is_kept = entry.record.due_ms == KEPT_MS;
+        self.kept.fetch_add((is_kept && id != self.current()).into(), Relaxed);
+        if id == self.current() || is_kept || !self.purges || !self.ids.contains(&id) {
             self.count(id, |key| key.removed_versions += 1);
             return Ok(Outcome::Unchanged);
         }
         let (bucket, name) = self.job.remote.object(&name)?;
-        Ok(self.job.client.purge(bucket, vec![(name, version)]).await.map(|()| Outcome::Removed)?)
+        Ok(self.job.client.purge(bucket, vec![(name, entry.version)]).await.map(|()| Outcome::Removed)?)
     }
 
     async fn run(self: &Arc<Self>, workers: &mut Workers) -> Result<(), Failure> {
@@ -108,11 +115,8 @@ impl Pass {
         workers.finish().await?;
         let mut versions = Versions::new(&self.job, ALL_VERSIONS);
         while let Some((name, entry)) = versions.next().await? {
-            let object = entry.record.object;
             workers
-                .start(name, Some(object.size), |name, _| {
-                    self.clone().version(name, object.file, entry.version)
-                })
+                .start(name, Some(entry.record.object.size), |name, _| self.clone().version(name, entry))
                 .await?;
         }
         Ok(())
@@ -143,6 +147,15 @@ pub(crate) async fn reencrypt(context: &Context, args: ReencryptArgs) -> Result<
     let remote = Remote { bucket: args.bucket.clone(), prefix: String::new() };
     let mut job = Job::new(context.connect().await?, PathBuf::new(), remote);
     job.dry_run = args.dry_run;
+    if !args.dry_run
+        && matches!(job.client.versioning(args.bucket.clone()).await?, Versioning::Locking(Some(_)))
+    {
+        return Err(Failure::check(
+            "locked",
+            "the bucket's default retention would lock every rewritten object again",
+        )
+        .hint("remove the default with S3's PutObjectLockConfiguration while this runs"));
+    }
     let keys = keys(&job).await?;
     if args.strict {
         // Running writers use an earlier key for up to two seconds. Their objects must be in the listing.
@@ -152,6 +165,7 @@ pub(crate) async fn reencrypt(context: &Context, args: ReencryptArgs) -> Result<
         job: Arc::new(job),
         ids: keys.ids(),
         purges: args.purge_removed,
+        kept: 0.into(),
         counts: Mutex::default(),
     });
     let report = Report::new(context.format, false, context.quiet);
@@ -171,7 +185,15 @@ pub(crate) async fn reencrypt(context: &Context, args: ReencryptArgs) -> Result<
         )
     })?;
     shown.summary.verdict()?;
-    if !args.dry_run && shown.keys.keys().any(|id| *id != shown.current_key) {
+    let kept = pass.kept.load(Relaxed);
+    if kept > 0 {
+        let what = format!("{kept} noncurrent versions keep an earlier key until they are deleted");
+        if args.strict && !keys.is_strict() {
+            return Err(Failure::check("unsafe", format!("{what}, and --strict could make them unreadable"))
+                .hint("delete them first, with a lifecycle rule or `wmall rm -r --removed`"));
+        }
+        eprintln!("warning: {what}");
+    } else if !args.dry_run && shown.keys.keys().any(|id| *id != shown.current_key) {
         eprintln!(
             "warning: removed versions keep an earlier key until they expire, or until --purge-removed"
         );

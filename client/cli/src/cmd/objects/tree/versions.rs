@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use wmall_proto::file::TrashEntry;
+use wmall_proto::versions::KEPT_MS;
 use wmall_proto::{ErrorCode, ObjectName};
 
 use super::job::{Job, Remote, Workers};
@@ -12,6 +13,12 @@ use super::report::{Outcome, Report};
 use crate::exit::Failure;
 
 pub(crate) const ALL_VERSIONS: RangeInclusive<u64> = 0..=u64::MAX;
+
+/// Returns a number that grows with the time of a version's removal. With versioning, its own number is the time of its write,
+/// in microseconds.
+fn removal_number(entry: &TrashEntry) -> u64 {
+    if entry.record.due_ms == KEPT_MS { entry.record.removed_ms * 1000 } else { entry.version }
+}
 
 /// The removed versions in a range, sorted by name and then by age.
 pub(super) struct Versions<'a> {
@@ -34,7 +41,9 @@ impl<'a> Versions<'a> {
                 self.job.client.trash(bucket.clone(), prefix.clone(), self.after.take(), 1000).await?;
             self.after = page.last().map(|last| (last.name.clone(), last.version));
             self.more = more && self.after.is_some();
-            self.page.extend(page.into_iter().filter(|entry| self.range.contains(&entry.version)));
+            self.page.extend(page.into_iter().filter(|entry| {
+                self.range.contains(&entry.version) || self.range.contains(&removal_number(entry))
+            }));
         }
         Ok(self.page.front())
     }
@@ -47,14 +56,17 @@ impl<'a> Versions<'a> {
         Ok(self.page.pop_front().map(|entry| (below(&entry).unwrap_or_default(), entry)))
     }
 
-    /// Returns the newest version of the next name.
+    /// Returns the version of the next name that was removed last.
     async fn next_newest(&mut self) -> Result<Option<(String, TrashEntry)>, Failure> {
-        while let Some((name, entry)) = self.next().await? {
-            if self.peek().await?.is_none_or(|later| later.name != entry.name) {
-                return Ok(Some((name, entry)));
+        let Some((name, mut newest)) = self.next().await? else { return Ok(None) };
+        while self.peek().await?.is_some_and(|later| later.name == newest.name)
+            && let Some(later) = self.page.pop_front()
+        {
+            if newest.record.due_ms != KEPT_MS || later.record.removed_ms >= newest.record.removed_ms {
+                newest = later;
             }
         }
-        Ok(None)
+        Ok(Some((name, newest)))
     }
 }
 
@@ -80,15 +92,23 @@ async fn restore(job: Arc<Job>, name: String, entry: TrashEntry) -> Result<Outco
 }
 
 pub(super) async fn purge_all(job: &Job, mut versions: Versions<'_>, report: &Report) -> Result<(), Failure> {
+    let purge = async |list| {
+        if job.dry_run { Ok(()) } else { job.client.purge(job.remote.bucket.clone(), list).await }
+    };
     while versions.peek().await?.is_some() {
-        if !job.dry_run {
-            let page = versions.page.iter().map(|entry| (entry.name.clone(), entry.version)).collect();
-            job.client.purge(job.remote.bucket.clone(), page).await?;
-        }
-        while !versions.page.is_empty()
-            && let Some((name, _)) = versions.next().await?
+        let has_locks = match purge(
+            versions.page.iter().map(|entry| (entry.name.clone(), entry.version)).collect(),
+        )
+        .await
         {
-            report.record(name, Ok(Outcome::Removed));
+            Err(error) if error.code() == ErrorCode::Locked => true,
+            purged => purged.map(|()| false)?,
+        };
+        while !versions.page.is_empty()
+            && let Some((name, entry)) = versions.next().await?
+        {
+            let purged = if has_locks { purge(vec![(entry.name, entry.version)]).await } else { Ok(()) };
+            report.record(name, purged.map(|()| Outcome::Removed).map_err(Failure::from));
         }
     }
     Ok(())
@@ -101,8 +121,8 @@ pub(super) async fn undo_command(job: &Job, report: &Report) -> Result<Option<St
     let mut last = None;
     while let Some((name, entry)) = versions.next_newest().await? {
         if report.has_trashed(&name) {
-            first = first.min(entry.version);
-            last = last.max(Some(entry.version));
+            first = first.min(removal_number(&entry));
+            last = last.max(Some(removal_number(&entry)));
         }
     }
     let place = format!("{}/{}", job.remote.bucket, job.remote.prefix).replace('\'', r"'\''");

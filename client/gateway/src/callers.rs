@@ -1,0 +1,204 @@
+//! Tells callers apart, by access key or else by address, and limits what each of them uses.
+
+use std::collections::HashMap;
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use http::HeaderMap;
+use ipnet::IpNet;
+use s3s::{S3Result, s3_error};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use wmall_proto::access_key::KeyId;
+
+use crate::conditions::header;
+use crate::config::{ConfigFile, Limits};
+use crate::memory::{Memory, Share};
+
+/// How much of an unused rate a caller can save up.
+const BURST: Duration = Duration::from_secs(1);
+/// Number of callers at which the idle ones are pruned. It exceeds the number of connections.
+const MAX_CALLERS: usize = 16_384;
+
+/// Where a request comes from, as far as trusted proxies tell.
+#[derive(Clone, Copy)]
+pub(crate) struct Origin {
+    pub(crate) address: IpAddr,
+    pub(crate) is_https: bool,
+}
+
+struct Rate {
+    per_second: u64,
+    /// When everything that was admitted so far is paid off.
+    paid_at: Mutex<Instant>,
+}
+
+impl Rate {
+    fn new(per_second: u64) -> Self {
+        Self { per_second, paid_at: Instant::now().into() }
+    }
+
+    /// Returns how long `amount` has to wait, or `None` without charging it if that exceeds `patience`.
+    fn charge(&self, amount: u64, patience: Duration) -> Option<Duration> {
+        if self.per_second == 0 {
+            return Some(Duration::ZERO);
+        }
+        let now = Instant::now();
+        let mut paid_at = self.paid_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let next = now.max(*paid_at) + Duration::from_secs_f64(amount as f64 / self.per_second as f64);
+        Some((next - now).saturating_sub(BURST)).filter(|wait| *wait <= patience).inspect(|_| *paid_at = next)
+    }
+}
+
+pub(crate) struct Caller {
+    pub(crate) memory: Arc<Share>,
+    running: Arc<Semaphore>,
+    requests: Rate,
+    bytes: Rate,
+}
+
+impl Caller {
+    /// Returns the most bytes that a transfer should pass to [`Self::pace`] at once.
+    pub(crate) fn step(&self) -> usize {
+        if self.bytes.per_second == 0 { usize::MAX } else { 64 << 10 }
+    }
+
+    /// Waits until the caller's rate allows `bytes` more.
+    pub(crate) async fn pace(&self, bytes: usize) -> S3Result {
+        let too_many =
+            || s3_error!(SlowDown, "the caller has too many transfers for its limit of bytes per second");
+        let wait = self.bytes.charge(bytes as u64, crate::memory::RESUME_WAIT).ok_or_else(too_many)?;
+        if !wait.is_zero() {
+            tokio::time::sleep(wait).await;
+        }
+        Ok(())
+    }
+}
+
+#[derive(PartialEq, Eq, Hash)]
+enum Identity {
+    Key(KeyId),
+    Address(IpAddr),
+}
+
+pub(crate) struct Callers {
+    pub(crate) memory: Arc<Memory>,
+    limits: Limits,
+    max_running: usize,
+    proxies: Vec<IpNet>,
+    has_tls: bool,
+    known: Mutex<HashMap<Identity, Arc<Caller>>>,
+}
+
+impl Callers {
+    /// One caller may keep half of the `connections` busy.
+    pub(crate) fn new(config: &ConfigFile, connections: usize) -> Self {
+        Self {
+            memory: Memory::new(config.memory),
+            limits: config.limits,
+            max_running: connections / 2,
+            proxies: config.proxies(),
+            has_tls: config.tls.is_some(),
+            known: Mutex::default(),
+        }
+    }
+
+    pub(crate) fn origin(&self, peer: IpAddr, headers: &HeaderMap) -> Origin {
+        let is_proxy = |address: IpAddr| self.proxies.iter().any(|network| network.contains(&address));
+        let mut address = peer.to_canonical();
+        let scheme = header(headers, "x-forwarded-proto").filter(|_| is_proxy(address));
+        // Each proxy appends its client. Whatever precedes the last untrusted address may be forged.
+        let values = headers.get_all("x-forwarded-for").iter().rev();
+        for hop in values.flat_map(|value| value.as_bytes().rsplit(|byte| *byte == b',')) {
+            let hop = String::from_utf8_lossy(hop.trim_ascii());
+            match hop.parse().or_else(|_| hop.parse().map(|socket: SocketAddr| socket.ip())) {
+                Ok(client) if is_proxy(address) => address = client.to_canonical(),
+                _ => break,
+            }
+        }
+        Origin { address, is_https: scheme.map_or(self.has_tls, |scheme| scheme == "https") }
+    }
+
+    /// Admits a request, which counts as running until the permit is dropped.
+    pub(crate) fn admit(
+        &self,
+        key: Option<KeyId>,
+        address: IpAddr,
+    ) -> S3Result<(Arc<Caller>, OwnedSemaphorePermit)> {
+        let identity = match (key, address) {
+            (Some(key), _) => Identity::Key(key),
+            // One subscriber has a whole /64.
+            (None, IpAddr::V6(address)) => {
+                Identity::Address(Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into())
+            }
+            (None, address) => Identity::Address(address),
+        };
+        let limit = if key.is_some() { self.limits.key } else { self.limits.anonymous };
+        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        if known.len() >= MAX_CALLERS {
+            known.retain(|_, caller| Arc::strong_count(caller) > 1);
+        }
+        let caller = known.entry(identity).or_insert_with(|| {
+            Arc::new(Caller {
+                memory: self.memory.share(key.is_none()),
+                running: Semaphore::new(self.max_running).into(),
+                requests: Rate::new(limit.requests),
+                bytes: Rate::new(limit.bytes),
+            })
+        });
+        if caller.requests.charge(1, Duration::ZERO).is_none() {
+            return Err(s3_error!(SlowDown, "a caller is limited to {} requests per second", limit.requests));
+        }
+        let running = caller.running.clone().try_acquire_owned();
+        Ok((
+            caller.clone(),
+            running.map_err(|_| {
+                s3_error!(SlowDown, "a caller is limited to {} requests at once", self.max_running)
+            })?,
+        ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn callers() -> Callers {
+        let config = crate::Config::new("g".parse().unwrap(), "127.0.0.1:1".parse().unwrap(), Vec::new());
+        Callers::new(
+            &ConfigFile { trusted_proxies: vec!["10.0.0.0/8".into(), "::1".into()], ..config.into() },
+            2,
+        )
+    }
+
+    #[test]
+    fn only_trusted_proxies_name_the_caller() {
+        for (peer, forwarded, expected) in [
+            ("192.0.2.1", "192.0.2.2", "192.0.2.1"),
+            ("::ffff:10.0.0.1", "192.0.2.9, 192.0.2.2:80, 10.1.1.1", "192.0.2.2"),
+            ("::1", "伪造, 192.0.2.2", "192.0.2.2"),
+            ("::1", "192.0.2.2, unknown", "::1"),
+        ] {
+            let mut headers = HeaderMap::new();
+            crate::attributes::set(&mut headers, "x-forwarded-for", forwarded);
+            assert_eq!(callers().origin(peer.parse().unwrap(), &headers).address.to_string(), expected);
+        }
+    }
+
+    #[test]
+    fn an_ipv6_network_is_one_caller_with_half_of_the_connections() {
+        let callers = callers();
+        let admit = |address: &str| callers.admit(None, address.parse().unwrap());
+        let _running = admit("2001:db8::1").unwrap();
+        assert!(admit("2001:db8::2").is_err());
+        assert!(admit("2001:db8:0:1::1").is_ok());
+    }
+
+    #[test]
+    fn a_rejected_amount_is_not_charged() {
+        let rate = Rate::new(10);
+        assert_eq!(rate.charge(1000, Duration::ZERO), None);
+        assert_eq!(rate.charge(10, Duration::ZERO), Some(Duration::ZERO));
+        assert!(rate.charge(1000, Duration::MAX).unwrap() >= Duration::from_secs(99));
+    }
+}

@@ -1,0 +1,58 @@
+//! Keeps the client of a long operation waiting, as Amazon S3 does: the response begins with 200 and white space, and its body
+//! ends with the result or the error.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use futures_util::{StreamExt, stream};
+use http::Response;
+use s3s::Body;
+
+/// Time until the response begins, and between two spaces.
+pub(crate) const INTERVAL: Duration = Duration::from_secs(12);
+const DECLARATION: &[u8] = br#"<?xml version="1.0" encoding="UTF-8"?>"#;
+
+/// Waits for a response. The white space begins only after `is_long` has resolved.
+pub(crate) async fn respond(
+    mut responding: BoxFuture<'static, Response<Body>>,
+    is_long: impl Future<Output = ()>,
+    interval: Duration,
+) -> Response<Body> {
+    tokio::select! {
+        biased;
+        response = &mut responding => return response,
+        () = async { is_long.await; tokio::time::sleep(interval).await } => {}
+    }
+    let rest = stream::unfold(Some(responding), move |responding| async move {
+        let mut responding = responding?;
+        let Ok(response) = tokio::time::timeout(interval, &mut responding).await else {
+            return Some((Bytes::from_static(b" "), Some(responding)));
+        };
+        let xml = response.into_body().store_all_limited(usize::MAX).await.unwrap_or_default();
+        Some((xml.slice_ref(xml.strip_prefix(DECLARATION).unwrap_or(&xml)), None))
+    });
+    let parts = stream::iter([Bytes::from_static(DECLARATION)]).chain(rest);
+    let mut response = Response::new(crate::content::body(parts.map(Ok::<_, Infallible>)));
+    crate::attributes::set(response.headers_mut(), "content-type", "application/xml");
+    response
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_late_error_follows_white_space_in_one_document() {
+        let (finish, finished) = tokio::sync::oneshot::channel();
+        let response =
+            respond(Box::pin(async { finished.await.unwrap() }), async {}, Duration::from_millis(1)).await;
+        assert_eq!(response.status(), 200);
+        let mut body = response.into_body().map(Result::unwrap);
+        assert_eq!(body.next().await.unwrap(), DECLARATION);
+        assert_eq!(body.next().await.unwrap(), " ");
+        finish.send(s3s::s3_error!(SlowDown).to_http_response().unwrap()).unwrap();
+        assert!(body.next().await.unwrap().starts_with(b"<Error><Code>SlowDown"));
+    }
+}

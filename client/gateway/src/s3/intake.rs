@@ -1,0 +1,112 @@
+//! Writes a request body to the store, and reserves memory as the bytes arrive.
+//!
+//! An upload grows with spare memory. Without any, it waits once for enough to finish with, so that uploads with half-filled
+//! chunks cannot block each other.
+
+use futures_util::StreamExt;
+use http::HeaderMap;
+use s3s::dto::StreamingBlob;
+use s3s::{S3Result, TrailingHeaders, s3_error};
+use wmall_client_store::{ObjectWriter, PutOptions};
+use wmall_proto::attributes::Attributes;
+use wmall_proto::chunk::DEFAULT_CHUNK_SIZE;
+use wmall_proto::ids::to_hex;
+
+use crate::aws_chunked::is_chunked;
+use crate::callers::Caller;
+use crate::conditions::header;
+use crate::context::Call;
+use crate::digests::Digests;
+use crate::error::{IntoS3, sha256_mismatch};
+use crate::memory::{Lease, RESUME_WAIT};
+
+/// Maximum size of one `PutObject` or part, in bytes.
+pub(super) const MAX_PUT_BYTES: u64 = 5 << 30;
+/// Memory with which any upload can finish: a chunk in flight, the next one, and the buffers of encryption.
+const ASSURED_BYTES: u64 = 2 * DEFAULT_CHUNK_SIZE as u64 + (512 << 10);
+
+pub(super) struct Intake<'a> {
+    pub(super) writer: ObjectWriter,
+    pub(super) received: u64,
+    caller: &'a Caller,
+    digests: Option<Digests>,
+    lease: Lease,
+    /// The memory with which this upload can finish, and whether the lease has it.
+    enough: u64,
+    is_assured: bool,
+}
+
+impl<'a> Intake<'a> {
+    /// Starts an upload of at most `length` bytes.
+    pub(super) async fn new(
+        call: &'a Call,
+        options: PutOptions,
+        digests: Digests,
+        length: u64,
+    ) -> S3Result<Self> {
+        let caller = call.caller()?;
+        let writer = call.client().writer(options).await.s3()?;
+        let enough = ASSURED_BYTES.min(writer.memory_after(length.min(ASSURED_BYTES) as usize) as u64);
+        let lease = caller.memory.take(0, RESUME_WAIT).await?;
+        Ok(Self { writer, received: 0, caller, digests: Some(digests), lease, enough, is_assured: false })
+    }
+
+    pub(super) async fn write(&mut self, bytes: &[u8]) -> S3Result {
+        self.caller.pace(bytes.len()).await?;
+        let needed = self.writer.memory_after(bytes.len()) as u64;
+        if !self.lease.resize(if self.is_assured { needed.max(self.enough) } else { needed }) {
+            self.writer.flush().await.s3()?;
+            if !self.is_assured {
+                self.lease = self.caller.memory.take(self.enough, RESUME_WAIT).await?;
+                self.is_assured = true;
+            }
+        }
+        self.received += bytes.len() as u64;
+        self.digests.iter_mut().for_each(|digests| digests.update(bytes));
+        self.writer.write(bytes).await.s3()
+    }
+
+    /// Verifies the body, and adds its ETag and checksum to `stored`.
+    pub(super) fn verify(&mut self, trailers: &HeaderMap, stored: &mut Attributes) -> S3Result {
+        let (md5, sum) = self.digests.take().ok_or_else(|| s3_error!(InternalError))?.finish(trailers)?;
+        stored.etag = to_hex(&md5);
+        crate::attributes::add_checksum(stored, sum);
+        Ok(())
+    }
+}
+
+/// Writes a request body, and [verifies](Intake::verify) it.
+pub(super) async fn receive<'a>(
+    call: &'a Call,
+    options: PutOptions,
+    (headers, body, trailers): (&HeaderMap, Option<StreamingBlob>, Option<TrailingHeaders>),
+    algorithm: Option<&'static str>,
+    stored: &mut Attributes,
+) -> S3Result<Intake<'a>> {
+    let name = if is_chunked(headers) { "x-amz-decoded-content-length" } else { "content-length" };
+    let length = header(headers, name).and_then(|length| length.parse::<u64>().ok());
+    let length = length.ok_or_else(|| s3_error!(MissingContentLength, "the header {name} is required"))?;
+    if length > MAX_PUT_BYTES {
+        return Err(s3_error!(EntityTooLarge, "one request can carry at most 5 GiB; use a multipart upload"));
+    }
+    let mut intake = Intake::new(call, options, Digests::new(headers, algorithm)?, length).await?;
+    let mut body = body.unwrap_or_else(|| s3s::Body::empty().into());
+    while intake.received <= length
+        && let Some(bytes) = body.next().await
+    {
+        // The error types of `s3s` are private.
+        let bytes = bytes.map_err(|error| match error.to_string() {
+            text if text.contains("Sha256Mismatch") => sha256_mismatch(),
+            text if text.contains("SignatureMismatch") => {
+                s3_error!(SignatureDoesNotMatch, "a chunk's signature is wrong")
+            }
+            _ => s3_error!(IncompleteBody, "the body is truncated or malformed"),
+        })?;
+        intake.write(&bytes).await?;
+    }
+    if intake.received != length {
+        return Err(s3_error!(IncompleteBody, "the body does not have the {length} bytes of {name}"));
+    }
+    intake.verify(&trailers.and_then(|trailers| trailers.take()).unwrap_or_default(), stored)?;
+    Ok(intake)
+}

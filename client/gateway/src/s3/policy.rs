@@ -1,0 +1,278 @@
+//! Translates between bucket policies and rights. A policy that rights cannot express is rejected, with the reason.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::Deserialize;
+use serde_json::{Value, json};
+use wmall_proto::NodeName;
+use wmall_proto::sharing::{MAX_RIGHTS, Permission, Right};
+
+const MAX_BYTES: usize = 20 << 10;
+const ARN: &str = "arn:aws:s3:::";
+
+/// Returns the action of a permission, followed by the actions that the permission includes.
+fn actions(permission: Permission) -> &'static [&'static str] {
+    match permission {
+        Permission::Read => &[
+            "GetObject",
+            "GetObjectAcl",
+            "GetObjectAttributes",
+            "GetObjectLegalHold",
+            "GetObjectRetention",
+            "GetObjectTagging",
+        ],
+        Permission::Write => &[
+            "PutObject",
+            "AbortMultipartUpload",
+            "DeleteObjectTagging",
+            "ListMultipartUploadParts",
+            "PutObjectAcl",
+            "PutObjectTagging",
+        ],
+        Permission::Delete => &["DeleteObject"],
+        Permission::ReadVersions => {
+            &["GetObjectVersion", "GetObjectVersionAttributes", "GetObjectVersionTagging"]
+        }
+        Permission::DeleteVersions => {
+            &["DeleteObjectVersion", "DeleteObjectVersionTagging", "PutObjectVersionTagging"]
+        }
+        Permission::List => &["ListBucket"],
+        Permission::ListVersions => &["ListBucketVersions"],
+        Permission::ListUploads => &["ListBucketMultipartUploads"],
+    }
+}
+
+/// Actions that every right includes.
+const BASIC: [&str; 2] = ["GetBucketLocation", "GetBucketVersioning"];
+
+fn is_listing(permission: Permission) -> bool {
+    matches!(permission, Permission::List | Permission::ListVersions | Permission::ListUploads)
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "PascalCase")]
+struct Policy {
+    #[serde(rename = "Version")]
+    _version: Option<String>,
+    #[serde(rename = "Id")]
+    _id: Option<String>,
+    statement: Value,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "PascalCase")]
+struct Statement {
+    #[serde(rename = "Sid")]
+    _sid: Option<String>,
+    effect: String,
+    principal: Value,
+    action: Value,
+    resource: Value,
+    #[serde(default)]
+    condition: BTreeMap<String, BTreeMap<String, Value>>,
+}
+
+fn list(value: &Value) -> &[Value] {
+    value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice)
+}
+
+fn strings(value: &Value) -> Result<Vec<&str>, String> {
+    list(value).iter().map(|item| item.as_str().ok_or_else(|| format!("{item} must be a string"))).collect()
+}
+
+/// A prefix, and whether it is a whole name.
+type Names = (String, bool);
+
+fn names(pattern: &str) -> Result<Names, String> {
+    let prefix = pattern.trim_end_matches('*');
+    if prefix.contains(['*', '?']) || prefix.contains("${") {
+        return Err(format!(
+            "rights are given by prefix, so {pattern:?} can have a wildcard only at its end, and no variable"
+        ));
+    }
+    Ok((prefix.into(), prefix == pattern))
+}
+
+impl Statement {
+    fn users(&self) -> Result<Vec<Option<NodeName>>, String> {
+        let given =
+            self.principal.as_object().filter(|kinds| kinds.len() == 1).and_then(|kinds| kinds.get("AWS"));
+        let user = |text: &str| {
+            let name = text.strip_prefix("arn:aws:iam:::user/").unwrap_or(text);
+            (text != "*")
+                .then(|| name.parse())
+                .transpose()
+                .map_err(|_| format!("the principal {text:?} must be * or arn:aws:iam:::user/NAME"))
+        };
+        strings(given.unwrap_or(&self.principal))?.into_iter().map(user).collect()
+    }
+
+    /// Returns the names that the statement lets a permission cover.
+    fn covers(&self, bucket: &str, permission: Permission) -> Result<Vec<Names>, String> {
+        let mut has_bucket = false;
+        let mut objects = Vec::new();
+        for resource in strings(&self.resource)? {
+            let path = resource.strip_prefix(ARN).unwrap_or_default();
+            match path.split_once('/') {
+                None if path == bucket => has_bucket = true,
+                None if path == "*" => {
+                    has_bucket = true;
+                    objects.push(names("*")?);
+                }
+                Some((named, pattern)) if named == bucket || (named, pattern) == ("*", "*") => {
+                    objects.push(names(pattern)?)
+                }
+                _ => return Err(format!("the resource {resource:?} must be {ARN}{bucket}, or lie below it")),
+            }
+        }
+        let conditions = Vec::from_iter(self.condition.iter().flat_map(|(test, keys)| {
+            keys.iter().map(move |(key, values)| (test.as_str(), key.as_str(), values))
+        }));
+        let listed = match (is_listing(permission), &conditions[..]) {
+            (false, []) => return Ok(objects),
+            (true, []) => vec![names("*")?],
+            (true, [("StringLike", "s3:prefix", values)]) => {
+                strings(values)?.into_iter().map(names).collect::<Result<_, _>>()?
+            }
+            (true, [("StringEquals", "s3:prefix", values)]) if !values.to_string().contains("${") => {
+                strings(values)?.into_iter().map(|prefix| (prefix.into(), true)).collect()
+            }
+            _ => return Err(
+                "the only supported condition is one StringLike or StringEquals on s3:prefix, for listings"
+                    .into(),
+            ),
+        };
+        Ok(if has_bucket { listed } else { Vec::new() })
+    }
+}
+
+pub(super) fn parse(bucket: &str, text: &str) -> Result<Vec<Right>, String> {
+    if text.len() > MAX_BYTES {
+        return Err(format!("a policy is limited to {MAX_BYTES} bytes"));
+    }
+    let policy: Policy =
+        serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(|error| error.to_string())?;
+    let mut granted = BTreeMap::<(Option<NodeName>, Names), BTreeSet<Permission>>::new();
+    let mut included = BTreeMap::new();
+    for statement in list(&policy.statement) {
+        let statement = Statement::deserialize(statement).map_err(|error| error.to_string())?;
+        if statement.effect != "Allow" {
+            return Err("rights only add to scopes, so the effect must be Allow".into());
+        }
+        let users = BTreeSet::from_iter(statement.users()?);
+        for action in
+            BTreeSet::from_iter(strings(&statement.action)?.into_iter().map(str::to_ascii_lowercase))
+        {
+            let is = |name: &&str| {
+                action.strip_prefix("s3:").is_some_and(|given| given.eq_ignore_ascii_case(name))
+            };
+            if BASIC.iter().any(is) {
+                continue;
+            }
+            let permission =
+                Permission::EVERY.iter().copied().find(|permission| actions(*permission).iter().any(is));
+            let permission = permission.ok_or_else(|| format!("no right allows {action:?}; name actions on objects and listings one by one, or give the user a scope"))?;
+            let target = if is(&actions(permission)[0]) { &mut granted } else { &mut included };
+            for names in statement.covers(bucket, permission)? {
+                users.iter().for_each(|user| {
+                    _ = target.entry((user.clone(), names.clone())).or_default().insert(permission)
+                });
+                if target.len() > MAX_RIGHTS {
+                    return Err(format!(
+                        "a bucket can have {MAX_RIGHTS} combinations of a principal and a prefix"
+                    ));
+                }
+            }
+        }
+    }
+    for (key, permissions) in &included {
+        if let Some(alone) = permissions
+            .iter()
+            .find(|permission| !granted.get(key).is_some_and(|all| all.contains(permission)))
+        {
+            let all = actions(*alone);
+            return Err(format!(
+                "{} can be allowed only together with {} on the same resource",
+                all[1..].join(", "),
+                all[0]
+            ));
+        }
+    }
+    if granted.is_empty() {
+        return Err(format!(
+            "no action applies to its resources; listings need {ARN}{bucket}, and objects {ARN}{bucket}/PREFIX*"
+        ));
+    }
+    Ok(granted
+        .into_iter()
+        .map(|((user, (prefix, is_exact)), permissions)| Right { user, prefix, is_exact, permissions })
+        .collect())
+}
+
+/// Writes rights as a policy.
+pub(super) fn render(bucket: &str, rights: &[Right]) -> String {
+    let mut statements = Vec::new();
+    for right in rights {
+        let principal = right.user.as_ref().map_or("*".into(), |user| format!("arn:aws:iam:::user/{user}"));
+        // These are Amazon's escapes.
+        let escape = |c| if matches!(c, '*' | '?') { format!("${{{c}}}") } else { String::from(c) };
+        let pattern =
+            String::from_iter(right.prefix.chars().map(escape)) + if right.is_exact { "" } else { "*" };
+        for lists in [false, true] {
+            let permissions = right.permissions.iter().filter(|permission| is_listing(**permission) == lists);
+            let allowed =
+                Vec::from_iter(permissions.map(|permission| format!("s3:{}", actions(*permission)[0])));
+            let mut statement =
+                json!({"Effect": "Allow", "Principal": {"AWS": principal}, "Action": allowed});
+            statement["Resource"] =
+                if lists { format!("{ARN}{bucket}") } else { format!("{ARN}{bucket}/{pattern}") }.into();
+            if lists && pattern != "*" {
+                statement["Condition"] = json!({"StringLike": {"s3:prefix": pattern}});
+            }
+            statements.extend((!allowed.is_empty()).then_some(statement));
+        }
+    }
+    json!({"Version": "2012-10-17", "Statement": statements}).to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rendered_rights_parse_to_the_same_rights() {
+        let right = |user: &str, prefix: &str, is_exact| Right {
+            user: user.parse().ok(),
+            prefix: prefix.into(),
+            is_exact,
+            permissions: Permission::EVERY.iter().copied().collect(),
+        };
+        let rights = [right("", "", false), right("a", "", true), right("a", "门店/\"", false)];
+        assert_eq!(parse("b", &render("b", &rights)).unwrap(), rights);
+    }
+
+    #[test]
+    fn a_restriction_that_rights_cannot_express_rejects_the_policy() {
+        let with = |field: &str, value: Value| {
+            let mut statement = json!({"Effect": "Allow", "Principal": "*", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::b/*"});
+            statement[field] = value;
+            parse("b", &json!({"Statement": statement}).to_string())
+        };
+        with("Sid", json!("public")).unwrap();
+        for (field, value) in [
+            ("Effect", json!("Deny")),
+            ("NotResource", json!("arn:aws:s3:::b/secret")),
+            ("Resource", json!("arn:aws:s3:::b/*.jpg")),
+            ("Resource", json!("arn:aws:s3:::b/${aws:username}/*")),
+            ("Resource", json!("arn:aws:s3:::other/*")),
+            ("Resource", json!("arn:aws:s3:::b")),
+            ("Action", json!("s3:*")),
+            ("Action", json!(["s3:GetObject", "s3:PutObjectTagging"])),
+            ("Principal", json!({"Service": "*"})),
+            ("Condition", json!({"IpAddress": {"aws:SourceIp": "10.0.0.0/8"}})),
+            ("Condition", json!({"StringLike": {"s3:prefix": "a*"}})),
+        ] {
+            assert!(with(field, value.clone()).is_err(), "{field}: {value}");
+        }
+    }
+}

@@ -1,0 +1,36 @@
+//! The result of an operation, and steps that the operations on settings share.
+
+use s3s::{S3Response, S3Result};
+use wmall_proto::sharing::{Document, Setting};
+
+use crate::context::{Call, bucket_name};
+use crate::error::{IntoS3, not_configured};
+
+pub(super) type Reply<T> = S3Result<S3Response<T>>;
+
+pub(super) fn reply<T>(output: T) -> Reply<T> {
+    Ok(S3Response::new(output))
+}
+
+pub(super) async fn configure<T: Default>(call: &Call, bucket: &str, setting: Setting) -> Reply<T> {
+    let bucket = bucket_name(bucket)?;
+    call.client().configure(bucket.clone(), setting).await.s3()?;
+    call.gateway.cors.forget(&bucket);
+    reply(T::default())
+}
+
+/// Fails unless the bucket exists and the caller may use it. Returns whether it is public.
+pub(super) async fn check_bucket(call: &Call, bucket: &str) -> S3Result<bool> {
+    call.client().is_public(bucket_name(bucket)?).await.s3()
+}
+
+/// Reads a document, or fails with the code `missing`.
+pub(super) async fn document(
+    call: &Call,
+    bucket: &str,
+    kind: Document,
+    missing: &'static str,
+) -> S3Result<String> {
+    check_bucket(call, bucket).await?;
+    call.client().document(bucket_name(bucket)?, kind).await.s3()?.ok_or_else(|| not_configured(missing))
+}

@@ -1,0 +1,85 @@
+//! The CORS rules and tags of buckets, and the reads of settings that the gateway does not have.
+
+use s3s::xml::Serialize;
+use s3s::{S3Request, dto};
+use wmall_proto::sharing::{Document, Setting};
+
+use super::reply::{Reply, check_bucket, configure, document, reply};
+use crate::context::Call;
+use crate::{cors, properties, xml};
+
+const MAX_BUCKET_TAGS: usize = 50;
+
+pub(super) async fn put_bucket_cors(
+    call: &Call,
+    request: S3Request<dto::PutBucketCorsInput>,
+) -> Reply<dto::PutBucketCorsOutput> {
+    let rules = request.input.cors_configuration;
+    cors::check(&rules.cors_rules)?;
+    configure(call, &request.input.bucket, Setting::Cors(Some(xml::write(|out| rules.serialize(out))?))).await
+}
+
+pub(super) async fn get_bucket_cors(
+    call: &Call,
+    request: S3Request<dto::GetBucketCorsInput>,
+) -> Reply<dto::GetBucketCorsOutput> {
+    let text = document(call, &request.input.bucket, Document::Cors, "NoSuchCORSConfiguration").await?;
+    reply(dto::GetBucketCorsOutput {
+        cors_rules: Some(xml::read::<dto::CORSConfiguration>(&text)?.cors_rules),
+    })
+}
+
+pub(super) async fn delete_bucket_cors(
+    call: &Call,
+    request: S3Request<dto::DeleteBucketCorsInput>,
+) -> Reply<dto::DeleteBucketCorsOutput> {
+    configure(call, &request.input.bucket, Setting::Cors(None)).await
+}
+
+pub(super) async fn put_bucket_tagging(
+    call: &Call,
+    request: S3Request<dto::PutBucketTaggingInput>,
+) -> Reply<dto::PutBucketTaggingOutput> {
+    let tagging = request.input.tagging;
+    properties::tags(tagging.tag_set.clone(), MAX_BUCKET_TAGS)?;
+    configure(call, &request.input.bucket, Setting::Tags(Some(xml::write(|out| tagging.serialize(out))?)))
+        .await
+}
+
+pub(super) async fn get_bucket_tagging(
+    call: &Call,
+    request: S3Request<dto::GetBucketTaggingInput>,
+) -> Reply<dto::GetBucketTaggingOutput> {
+    let text = document(call, &request.input.bucket, Document::Tags, "NoSuchTagSet").await?;
+    reply(dto::GetBucketTaggingOutput { tag_set: xml::read::<dto::Tagging>(&text)?.tag_set })
+}
+
+pub(super) async fn delete_bucket_tagging(
+    call: &Call,
+    request: S3Request<dto::DeleteBucketTaggingInput>,
+) -> Reply<dto::DeleteBucketTaggingOutput> {
+    configure(call, &request.input.bucket, Setting::Tags(None)).await
+}
+
+pub(super) async fn get_bucket_request_payment(
+    call: &Call,
+    request: S3Request<dto::GetBucketRequestPaymentInput>,
+) -> Reply<dto::GetBucketRequestPaymentOutput> {
+    check_bucket(call, &request.input.bucket).await?;
+    reply(dto::GetBucketRequestPaymentOutput { payer: Some(dto::Payer::from_static("BucketOwner")) })
+}
+
+/// Returns the error code with which Amazon S3 answers this read if the feature is not configured.
+pub(super) fn absent(operation: &str) -> Option<&'static str> {
+    Some(match operation.strip_prefix("GetBucket")? {
+        "Encryption" => "ServerSideEncryptionConfigurationNotFoundError",
+        "OwnershipControls" => "OwnershipControlsNotFoundError",
+        "Replication" => "ReplicationConfigurationNotFoundError",
+        "Website" => "NoSuchWebsiteConfiguration",
+        "AnalyticsConfiguration"
+        | "IntelligentTieringConfiguration"
+        | "InventoryConfiguration"
+        | "MetricsConfiguration" => "NoSuchConfiguration",
+        _ => return None,
+    })
+}

@@ -1,0 +1,124 @@
+//! Changes the settings of a bucket that S3 clients configure: its rights and documents.
+
+use wmall_proto::identity::{Access, MAX_SCOPES};
+use wmall_proto::lifecycle::Selection;
+use wmall_proto::rpc::Response;
+use wmall_proto::sharing::{Document, MAX_RIGHTS, Right, Setting, Sharing};
+use wmall_proto::{BucketName, ErrorCode, NodeName, RpcError};
+
+use crate::context::{Context, Outcome, Refusal};
+use crate::keys;
+
+pub(super) fn blocked(bucket: &BucketName) -> Refusal {
+    RpcError::new(ErrorCode::Locked, format!("bucket {bucket} blocks public access"))
+        .hint("lift the block with S3's DeletePublicAccessBlock")
+        .into()
+}
+
+impl Context<'_> {
+    pub(crate) fn configure(&mut self, bucket: &BucketName, setting: Setting) -> Outcome {
+        self.bucket(bucket)?;
+        match setting {
+            Setting::Versioning(versioning) => return self.set_versioning(bucket, versioning),
+            Setting::Lifecycle(rules) => return self.add_rules(bucket, Vec::new(), rules),
+            Setting::Cors(text) => self.txn.set(keys::document(bucket, Document::Cors), &text)?,
+            Setting::Tags(text) => self.txn.set(keys::document(bucket, Document::Tags), &text)?,
+            Setting::PublicBlock(block) => {
+                self.txn.set(keys::sharing(bucket), &Sharing { block, ..self.sharing(bucket)? })?
+            }
+            Setting::Policy(rights, text) => {
+                rights.iter().try_for_each(|right| self.check_right(bucket, right))?;
+                self.store_rights(bucket, rights, text)?;
+            }
+            Setting::Right(right) => {
+                let mut rights = self.sharing(bucket)?.rights;
+                let is_same = |other: &mut Right| {
+                    other.user == right.user
+                        && other.prefix == right.prefix
+                        && other.is_exact == right.is_exact
+                };
+                let replaced = rights.extract_if(.., is_same).count();
+                if !right.permissions.is_empty() {
+                    self.check_right(bucket, &right)?;
+                    rights.push(right);
+                } else if replaced == 0 {
+                    let hint = format!("`wmall bucket rights ls {bucket}` lists the rights");
+                    return Err(RpcError::not_found(format!("right {right}")).hint(hint).into());
+                }
+                self.store_rights(bucket, rights, None)?;
+            }
+        }
+        Ok(Response::Done)
+    }
+
+    pub(crate) fn sharing(&self, bucket: &BucketName) -> Result<Sharing, Refusal> {
+        Ok(self.txn.get(&keys::sharing(bucket))?.unwrap_or_default())
+    }
+
+    fn check_right(&self, bucket: &BucketName, right: &Right) -> Result<(), Refusal> {
+        Selection { prefix: right.prefix.clone(), older_than_ms: 0 }.check()?;
+        if right.user.is_some() {
+            return Ok(());
+        }
+        if right.permissions.iter().any(|permission| permission.access() > Access::Read) {
+            let reason = "anonymous callers can only read and list; name a user, or hand out presigned URLs";
+            return Err(RpcError::new(ErrorCode::BadRequest, reason).into());
+        }
+        if self.sharing(bucket)?.block.is_some_and(|block| block.rejects_rights) {
+            Err(blocked(bucket))
+        } else {
+            Ok(())
+        }
+    }
+
+    fn store_rights(
+        &mut self,
+        bucket: &BucketName,
+        rights: Vec<Right>,
+        policy: Option<String>,
+    ) -> Result<(), Refusal> {
+        let too_many = || {
+            let reason = format!(
+                "a bucket can have {MAX_RIGHTS} rights, and a user can have rights in {MAX_SCOPES} buckets"
+            );
+            Err(RpcError::new(ErrorCode::OutOfBounds, reason).into())
+        };
+        if rights.len() > MAX_RIGHTS {
+            return too_many();
+        }
+        let old = self.sharing(bucket)?;
+        for user in old.rights.iter().filter_map(|right| right.user.as_ref()) {
+            self.txn.remove(keys::right_of(user, bucket));
+        }
+        for user in rights.iter().filter_map(|right| right.user.as_ref()) {
+            self.txn.put(keys::right_of(user, bucket), bucket);
+            if self.txn.first_under(&keys::rights_of(user), MAX_SCOPES + 1)?.len() > MAX_SCOPES {
+                return too_many();
+            }
+        }
+        self.txn.set(keys::document(bucket, Document::Policy), &policy)?;
+        Ok(self.txn.set(keys::sharing(bucket), &Sharing { rights, ..old })?)
+    }
+
+    /// Removes a user's rights in all buckets.
+    pub(crate) fn remove_rights_of(&mut self, user: &NodeName) -> Result<(), Refusal> {
+        for bucket in self.txn.values::<BucketName>(&keys::rights_of(user))? {
+            let mut rights = self.sharing(&bucket)?.rights;
+            rights.retain(|right| right.user.as_ref() != Some(user));
+            self.store_rights(&bucket, rights, None)?;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn remove_settings(&mut self, bucket: &BucketName) -> Result<(), Refusal> {
+        for setting in [
+            Setting::Policy(Vec::new(), None),
+            Setting::PublicBlock(None),
+            Setting::Cors(None),
+            Setting::Tags(None),
+        ] {
+            self.configure(bucket, setting)?;
+        }
+        Ok(())
+    }
+}

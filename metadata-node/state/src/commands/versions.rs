@@ -1,0 +1,323 @@
+//! Keeps the histories of names in buckets with versioning, and deletes, tags and locks versions.
+
+use wmall_kv::StoreError;
+use wmall_proto::exact::lower;
+use wmall_proto::file::TrashRecord;
+use wmall_proto::rpc::{Condition, Response};
+use wmall_proto::versions::{
+    KEPT_MS, ObjectLock, Properties, Retention, VersionChange, VersionId, VersionOutcome, VersionRef,
+    Versioning,
+};
+use wmall_proto::{BucketName, ErrorCode, ObjectName, RpcError};
+
+use super::buckets::check_quota;
+use super::names::{Fate, check_condition};
+use crate::command::Due;
+use crate::context::{Context, Outcome, Refusal};
+use crate::history::{BucketHistory, HistoryEntry, Labels, Located, StoredVersion};
+use crate::keys;
+
+impl Context<'_> {
+    pub(crate) fn set_versioning(&mut self, bucket: &BucketName, wanted: Versioning) -> Outcome {
+        let history = self.txn.bucket_history(bucket)?;
+        let why = match (history.versioning, wanted) {
+            (Versioning::Locking(_), Versioning::Enabled) => return Ok(Response::Done),
+            (_, Versioning::Off) => "versioning can be suspended, but not turned off",
+            (Versioning::Locking(_), Versioning::Suspended) => {
+                "a bucket with Object Lock cannot suspend versioning"
+            }
+            (Versioning::Off | Versioning::Suspended, Versioning::Locking(_)) => {
+                "Object Lock needs versioning; enable that first"
+            }
+            _ => {
+                self.txn.put(keys::versioning(bucket), &BucketHistory { versioning: wanted, ..history });
+                return Ok(Response::Done);
+            }
+        };
+        Err(RpcError::new(ErrorCode::PreconditionFailed, why).into())
+    }
+
+    /// Issues a version number. It follows the clock, so that a restore from a backup does not repeat a number, and stays
+    /// below 2⁵³ for JSON.
+    pub(crate) fn next_version(&mut self) -> Result<u64, StoreError> {
+        let number = (self.txn.get::<u64>(keys::LAST_VERSION)?.unwrap_or(0) + 1)
+            .max(self.now_ms.saturating_mul(1000))
+            .max((self.index + 1) << 16);
+        self.txn.put(keys::LAST_VERSION.to_vec(), &number);
+        Ok(number)
+    }
+
+    /// Adds an entry to a name's history, or removes it.
+    pub(crate) fn list_entry(
+        &mut self,
+        bucket: &BucketName,
+        name: &ObjectName,
+        entry: HistoryEntry,
+        is_listed: bool,
+    ) -> Result<(), StoreError> {
+        let mut history = self.txn.bucket_history(bucket)?;
+        let count = if entry.marker_ms.is_some() { &mut history.markers } else { &mut history.versions };
+        let key = keys::history_entry(bucket, name, entry.number);
+        if is_listed {
+            *count += 1;
+            self.txn.put(key, &entry);
+        } else {
+            lower(count, 1);
+            self.txn.remove(key);
+        }
+        if is_listed && entry.id == VersionId::Null {
+            self.txn.put(keys::null_entry(bucket, name), &entry.number);
+        }
+        self.txn.put(keys::versioning(bucket), &history);
+        Ok(())
+    }
+
+    /// The position of a deleted version `null` stays, so that a listing can continue after it. This removes it once the name
+    /// is gone, or its current object has that id.
+    pub(crate) fn forget_null_entry(
+        &mut self,
+        bucket: &BucketName,
+        name: &ObjectName,
+    ) -> Result<(), StoreError> {
+        let key = keys::null_entry(bucket, name);
+        let is_current_null =
+            |latest| matches!(latest, Located::Version(version) if version.labels.id == VersionId::Null);
+        if self.txn.get::<u64>(&key)?.is_some()
+            && self.txn.locate(&VersionRef::latest(bucket, name))?.is_none_or(is_current_null)
+        {
+            self.txn.remove(key);
+        }
+        Ok(())
+    }
+
+    /// Returns the history entry that the next write of a name replaces.
+    fn replaced_entry(
+        &self,
+        bucket: &BucketName,
+        name: &ObjectName,
+    ) -> Result<Option<HistoryEntry>, StoreError> {
+        match self.txn.versioning(bucket)? {
+            Versioning::Suspended => self.txn.history_entry(bucket, name, VersionId::Null),
+            _ => Ok(None),
+        }
+    }
+
+    /// Fails if the next write of a name would replace a noncurrent version that is retained.
+    pub(crate) fn check_replaced_entry(&self, bucket: &BucketName, name: &ObjectName) -> Result<(), Refusal> {
+        self.replaced_entry(bucket, name)?
+            .map_or(Ok(()), |entry| self.check_entry_unlocked(bucket, name, entry))
+    }
+
+    pub(crate) fn check_entry_unlocked(
+        &self,
+        bucket: &BucketName,
+        name: &ObjectName,
+        entry: HistoryEntry,
+    ) -> Result<(), Refusal> {
+        let Located::Version(version) = self.txn.locate_entry(bucket, name, entry)? else { return Ok(()) };
+        Ok(version.check_unlocked(&self.bucket(bucket)?, name, self.now_ms, false)?)
+    }
+
+    /// Returns the number and the id of a name's next version. The previous one must already be noncurrent.
+    fn begin_version(&mut self, bucket: &BucketName, name: &ObjectName) -> Result<(u64, VersionId), Refusal> {
+        if let Some(entry) = self.replaced_entry(bucket, name)? {
+            self.release_entry(bucket, name, entry)?;
+        }
+        let number = self.next_version()?;
+        Ok((
+            number,
+            if self.txn.versioning(bucket)?.is_enabled() {
+                VersionId::Number(number)
+            } else {
+                VersionId::Null
+            },
+        ))
+    }
+
+    /// Gives a new current object its id and the bucket's default retention.
+    pub(crate) fn label_new_object(&mut self, bucket: &BucketName, name: &ObjectName) -> Result<(), Refusal> {
+        let retention = match self.txn.versioning(bucket)? {
+            Versioning::Off => return Ok(()),
+            Versioning::Locking(Some(default)) => Some(Retention {
+                mode: default.mode,
+                until_ms: self.now_ms.saturating_add(default.period_ms).min(KEPT_MS),
+            }),
+            _ => None,
+        };
+        let (_, id) = self.begin_version(bucket, name)?;
+        let labels = Labels { id, lock: ObjectLock { retention, legal_hold: false }, ..Labels::default() };
+        self.txn.set(keys::labels(&keys::object(bucket, name)), &labels)?;
+        Ok(self.forget_null_entry(bucket, name)?)
+    }
+
+    pub(crate) fn add_marker(
+        &mut self,
+        bucket: &BucketName,
+        name: &ObjectName,
+    ) -> Result<VersionOutcome, Refusal> {
+        if self.txn.versioning(bucket)? == Versioning::Off {
+            return Ok(VersionOutcome::default());
+        }
+        let (number, id) = self.begin_version(bucket, name)?;
+        self.list_entry(bucket, name, HistoryEntry { number, id, marker_ms: Some(self.now_ms) }, true)?;
+        Ok(VersionOutcome { id: Some(id), is_marker: true, expiry: None })
+    }
+
+    /// Removes an entry from its history. A version then has the bucket's undelete period.
+    pub(crate) fn release_entry(
+        &mut self,
+        bucket: &BucketName,
+        name: &ObjectName,
+        entry: HistoryEntry,
+    ) -> Result<(), Refusal> {
+        if let Located::Version(version) = self.txn.locate_entry(bucket, name, entry)? {
+            let due_ms = self.now_ms.saturating_add(self.bucket(bucket)?.rules.undelete_ms);
+            self.txn
+                .put(version.key, &TrashRecord { object: version.record, removed_ms: self.now_ms, due_ms });
+            self.txn.put(keys::due(due_ms, &Due::Trash(bucket.clone(), name.clone(), entry.number)), &());
+        }
+        Ok(self.list_entry(bucket, name, entry, false)?)
+    }
+
+    /// Fails unless the bucket can lock a version, and the retention ends in the future.
+    pub(crate) fn check_lockable(
+        &self,
+        bucket: &BucketName,
+        retention: Option<Retention>,
+    ) -> Result<(), Refusal> {
+        if !matches!(self.txn.versioning(bucket)?, Versioning::Locking(_)) {
+            return Err(RpcError::new(
+                ErrorCode::BadRequest,
+                format!("bucket {bucket} does not have Object Lock enabled"),
+            )
+            .into());
+        }
+        if retention.is_some_and(|retention| !(self.now_ms + 1..=KEPT_MS).contains(&retention.until_ms)) {
+            return Err(RpcError::new(
+                ErrorCode::OutOfBounds,
+                "a retention must end in the future, and before the year 10000",
+            )
+            .into());
+        }
+        Ok(())
+    }
+
+    /// Stores the properties of an object that this command has written.
+    pub(crate) fn set_properties(
+        &mut self,
+        bucket: &BucketName,
+        name: &ObjectName,
+        properties: Properties,
+    ) -> Result<VersionOutcome, Refusal> {
+        let mut version = self.version(&VersionRef::latest(bucket, name))?;
+        let Properties { tags, lock, parts } = properties;
+        version.labels.tags = tags;
+        version.labels.lock =
+            ObjectLock { retention: lock.retention.or(version.labels.lock.retention), ..lock };
+        self.txn.set(keys::labels(&version.key), &version.labels)?;
+        self.txn.set(keys::layout(&version.key), &parts)?;
+        let expiry = self.txn.expiry(&self.bucket(bucket)?, name, &version)?;
+        Ok(VersionOutcome { id: self.txn.shown_id(bucket, version.labels.id)?, is_marker: false, expiry })
+    }
+
+    pub(crate) fn version(&self, wanted: &VersionRef) -> Result<StoredVersion, Refusal> {
+        self.bucket(&wanted.bucket)?;
+        match self.txn.locate(wanted)? {
+            Some(Located::Version(version)) => Ok(version),
+            _ => Err(RpcError::not_found(format!("object {wanted}")).into()),
+        }
+    }
+
+    pub(crate) fn change_version(
+        &mut self,
+        wanted: &VersionRef,
+        change: VersionChange,
+    ) -> Result<VersionOutcome, Refusal> {
+        let bucket = &wanted.bucket;
+        let found = self.version(wanted);
+        let version = match change {
+            VersionChange::Delete { condition, bypass } => {
+                return self.delete_version(wanted, condition, bypass);
+            }
+            VersionChange::Tags(tags) => {
+                let mut version = found?;
+                version.labels.tags = tags;
+                version
+            }
+            VersionChange::Hold(is_held) => {
+                let mut version = found?;
+                self.check_lockable(bucket, None)?;
+                version.labels.lock.legal_hold = is_held;
+                version
+            }
+            VersionChange::Retain { retention, bypass } => {
+                let mut version = found?;
+                self.check_lockable(bucket, retention)?;
+                let old = std::mem::replace(&mut version.labels.lock.retention, retention);
+                let extends = |old: Retention| {
+                    retention.is_some_and(|new| new.mode == old.mode && new.until_ms >= old.until_ms)
+                };
+                if old.is_some_and(|old| old.binds(self.now_ms, bypass) && !extends(old)) {
+                    let reason = format!("the retention of {wanted} can only be extended, in the same mode");
+                    return Err(RpcError::new(ErrorCode::Locked, reason).into());
+                }
+                version
+            }
+        };
+        self.txn.set(keys::labels(&version.key), &version.labels)?;
+        Ok(VersionOutcome { id: self.txn.shown_id(bucket, version.labels.id)?, ..VersionOutcome::default() })
+    }
+
+    fn delete_version(
+        &mut self,
+        wanted: &VersionRef,
+        condition: Condition,
+        bypass: bool,
+    ) -> Result<VersionOutcome, Refusal> {
+        let VersionRef { bucket, name, .. } = wanted;
+        let record = self.bucket(bucket)?;
+        let history = self.txn.bucket_history(bucket)?;
+        let found = self.txn.locate(wanted)?;
+        let is_marker = matches!(found, Some(Located::Marker(_)));
+        match (found, wanted.version) {
+            (Some(Located::Version(_)), None) => return self.remove_name(bucket, name, condition, false),
+            (_, None) if history.versioning != Versioning::Off => {
+                check_condition(bucket, name, None, condition)?;
+                self.check_replaced_entry(bucket, name)?;
+                check_quota(
+                    bucket,
+                    "objects",
+                    record.objects + record.trash + history.markers + 1,
+                    record.rules.max_objects,
+                )?;
+                return self.add_marker(bucket, name);
+            }
+            (None, _) => return Err(RpcError::not_found(format!("object {wanted}")).into()),
+            (Some(Located::Marker(entry)), _) => {
+                check_condition(bucket, name, None, condition)?;
+                self.release_entry(bucket, name, entry)?;
+            }
+            (Some(Located::Version(version)), _) => {
+                check_condition(bucket, name, Some(&version.record), condition)?;
+                version.check_unlocked(&record, name, self.now_ms, bypass)?;
+                match version.entry {
+                    Some(entry) => self.release_entry(bucket, name, entry)?,
+                    None => self.unlink(bucket, name, version.record, Fate::Removed { shared: 0 })?,
+                }
+            }
+        }
+        if let Some(Located::Version(StoredVersion { key, record, entry: Some(entry), .. })) =
+            self.txn.locate(&VersionRef::latest(bucket, name))?
+        {
+            self.link(bucket, name, &record)?;
+            self.move_attributes(&key, Some(&keys::object(bucket, name)))?;
+            self.drop_version(bucket, name, entry.number)?;
+        }
+        self.forget_null_entry(bucket, name)?;
+        Ok(VersionOutcome {
+            id: wanted.version.filter(|_| history.versioning != Versioning::Off),
+            is_marker,
+            expiry: None,
+        })
+    }
+}

@@ -1,0 +1,130 @@
+//! Presents stored objects, versions, delete markers and uploads to the lifecycle rules.
+
+use wmall_kv::StoreError;
+use wmall_proto::file::{ObjectRecord, TrashRecord};
+use wmall_proto::lifecycle::{self, Candidate, LifecycleRule, RuleVersions, Standing};
+use wmall_proto::pool::Bucket;
+use wmall_proto::versions::{Expiry, Tags, VersionId};
+use wmall_proto::{BucketName, ObjectName};
+
+use crate::command::Item;
+use crate::history::{Located, StoredVersion};
+use crate::keys;
+use crate::txn::Txn;
+
+/// The highest `keep` of a rule.
+pub(crate) const MAX_KEPT: u32 = 100;
+
+impl Txn<'_> {
+    pub(crate) fn rules(&self, bucket: &BucketName) -> Result<Vec<LifecycleRule>, StoreError> {
+        Ok(self.get(&keys::lifecycle(bucket))?.unwrap_or_default())
+    }
+
+    /// Returns when a current object expires.
+    pub(crate) fn expiry(
+        &self,
+        bucket: &Bucket,
+        name: &ObjectName,
+        version: &StoredVersion,
+    ) -> Result<Option<Expiry>, StoreError> {
+        let rules = self.rules(&bucket.name)?;
+        if rules.is_empty() || version.entry.is_some() {
+            return Ok(None);
+        }
+        let candidate = self.candidate(&bucket.name, &rules, name, Item::Current)?;
+        Ok(candidate.and_then(|candidate| lifecycle::expiry(&rules, &bucket.rules, &candidate)))
+    }
+
+    /// Returns an item as `rules` see it, unless it is gone, or is a delete marker that hides versions.
+    pub(crate) fn candidate<'n>(
+        &self,
+        bucket: &BucketName,
+        rules: &[LifecycleRule],
+        name: &'n ObjectName,
+        item: Item,
+    ) -> Result<Option<Candidate<'n>>, StoreError> {
+        let bare = |written_ms, standing| Candidate {
+            name: name.as_str(),
+            size: None,
+            written_ms,
+            tags: Tags::new(),
+            standing,
+        };
+        let with_content = |key: &[u8], object: ObjectRecord, standing| {
+            Ok(Some(Candidate {
+                size: Some(object.size),
+                tags: self.labels(key)?.tags,
+                ..bare(object.modified_ms, standing)
+            }))
+        };
+        let current = keys::object(bucket, name);
+        let number = match item {
+            Item::Upload(id) => return Ok(Some(bare(id.started_ms(), Standing::Upload))),
+            Item::Current => {
+                return self
+                    .get(&current)?
+                    .map_or(Ok(None), |object| with_content(&current, object, Standing::Current));
+            }
+            Item::Numbered(number) => number,
+        };
+        let entry = self.history_entry(bucket, name, VersionId::Number(number))?;
+        let noncurrent = |since_ms| {
+            self.count_newer(bucket, rules, name, number)
+                .map(|newer| Standing::Noncurrent { since_ms, newer })
+        };
+        if let Some(at_ms) = entry.and_then(|entry| entry.marker_ms) {
+            let newest = self.history(bucket, name, 2)?;
+            if self.get::<ObjectRecord>(&current)?.is_some()
+                || newest.first().is_some_and(|first| first.number != number)
+            {
+                return Ok(Some(bare(at_ms, noncurrent(at_ms)?)));
+            }
+            return Ok((newest.len() == 1).then(|| bare(at_ms, Standing::LoneMarker)));
+        }
+        let key = keys::trash(bucket, name, number);
+        let Some(removed) = self.get::<TrashRecord>(&key)? else { return Ok(None) };
+        with_content(
+            &key,
+            removed.object,
+            if entry.is_some() { noncurrent(removed.removed_ms)? } else { Standing::Removed },
+        )
+    }
+
+    /// Counts the noncurrent versions that are newer than `number`, as far as the rules need. Behind very many delete
+    /// markers the count is too low, which keeps a version.
+    fn count_newer(
+        &self,
+        bucket: &BucketName,
+        rules: &[LifecycleRule],
+        name: &ObjectName,
+        number: u64,
+    ) -> Result<u32, StoreError> {
+        let keep = |rule: &LifecycleRule| {
+            if let RuleVersions::Noncurrent { keep } = rule.filter.versions { keep } else { 0 }
+        };
+        let needed = rules.iter().map(keep).max().unwrap_or(0) as usize;
+        let mut newest = self.history(bucket, name, needed)?;
+        if newest.iter().any(|entry| entry.marker_ms.is_some()) {
+            newest = self.history(bucket, name, 2 * needed + 16)?;
+        }
+        Ok(newest.iter().filter(|entry| entry.number > number && entry.marker_ms.is_none()).count() as u32)
+    }
+
+    /// Returns whether an item is a noncurrent version that cannot be deleted at `now_ms`.
+    pub(crate) fn is_locked(
+        &self,
+        bucket: &Bucket,
+        name: &ObjectName,
+        item: Item,
+        now_ms: u64,
+    ) -> Result<bool, StoreError> {
+        let Item::Numbered(number) = item else { return Ok(false) };
+        let Some(entry) = self.history_entry(&bucket.name, name, VersionId::Number(number))? else {
+            return Ok(false);
+        };
+        let Located::Version(version) = self.locate_entry(&bucket.name, name, entry)? else {
+            return Ok(false);
+        };
+        Ok(version.check_unlocked(bucket, name, now_ms, false).is_err())
+    }
+}

@@ -1,0 +1,181 @@
+//! The records of versioning, and the lookups that commands and queries share.
+//!
+//! A name's history lists its noncurrent versions and delete markers. The content of a noncurrent version is the removed
+//! version with the same number. If a name has a history and no current object, its newest entry is a delete marker.
+
+use bincode::{Decode, Encode};
+use wmall_kv::StoreError;
+use wmall_proto::file::{ObjectRecord, TrashRecord};
+use wmall_proto::pool::{Bucket, RETAIN_FOREVER_MS};
+use wmall_proto::versions::{ObjectLock, Tags, VersionId, VersionRef, Versioning};
+use wmall_proto::{BucketName, ErrorCode, ObjectName, RpcError};
+
+use crate::keys;
+use crate::txn::Txn;
+
+/// A bucket's versioning, and the number of its history entries of each kind.
+#[derive(Default, Encode, Decode)]
+pub(crate) struct BucketHistory {
+    pub(crate) versioning: Versioning,
+    pub(crate) versions: u64,
+    pub(crate) markers: u64,
+}
+
+/// What is stored beside an object or a removed version, unless it is the default.
+#[derive(Default, PartialEq, Encode, Decode)]
+pub(crate) struct Labels {
+    pub(crate) id: VersionId,
+    pub(crate) tags: Tags,
+    pub(crate) lock: ObjectLock,
+}
+
+#[derive(Clone, Copy, Encode, Decode)]
+pub(crate) struct HistoryEntry {
+    pub(crate) number: u64,
+    pub(crate) id: VersionId,
+    /// The time of a delete marker.
+    pub(crate) marker_ms: Option<u64>,
+}
+
+/// A version with content.
+pub(crate) struct StoredVersion {
+    /// The key of the object or the removed version.
+    pub(crate) key: Vec<u8>,
+    pub(crate) record: ObjectRecord,
+    pub(crate) labels: Labels,
+    /// `None` for the current object.
+    pub(crate) entry: Option<HistoryEntry>,
+}
+
+pub(crate) enum Located {
+    Version(StoredVersion),
+    Marker(HistoryEntry),
+}
+
+impl Txn<'_> {
+    pub(crate) fn bucket_history(&self, bucket: &BucketName) -> Result<BucketHistory, StoreError> {
+        Ok(self.get(&keys::versioning(bucket))?.unwrap_or_default())
+    }
+
+    pub(crate) fn versioning(&self, bucket: &BucketName) -> Result<Versioning, StoreError> {
+        Ok(self.bucket_history(bucket)?.versioning)
+    }
+
+    /// Returns an id as callers see it: only in a bucket with versioning.
+    pub(crate) fn shown_id(
+        &self,
+        bucket: &BucketName,
+        id: VersionId,
+    ) -> Result<Option<VersionId>, StoreError> {
+        Ok((self.versioning(bucket)? != Versioning::Off).then_some(id))
+    }
+
+    pub(crate) fn labels(&self, owner: &[u8]) -> Result<Labels, StoreError> {
+        Ok(self.get(&keys::labels(owner))?.unwrap_or_default())
+    }
+
+    /// Returns up to `limit` history entries of a name, newest first.
+    pub(crate) fn history(
+        &self,
+        bucket: &BucketName,
+        name: &ObjectName,
+        limit: usize,
+    ) -> Result<Vec<HistoryEntry>, StoreError> {
+        self.first_under(&keys::history(bucket, name), limit)?
+            .iter()
+            .filter_map(|key| self.get(key).transpose())
+            .collect()
+    }
+
+    pub(crate) fn history_entry(
+        &self,
+        bucket: &BucketName,
+        name: &ObjectName,
+        id: VersionId,
+    ) -> Result<Option<HistoryEntry>, StoreError> {
+        let number = match id {
+            VersionId::Null => self.get(&keys::null_entry(bucket, name))?,
+            VersionId::Number(number) => Some(number),
+        };
+        number.map_or(Ok(None), |number| self.get(&keys::history_entry(bucket, name, number)))
+    }
+
+    pub(crate) fn locate_entry(
+        &self,
+        bucket: &BucketName,
+        name: &ObjectName,
+        entry: HistoryEntry,
+    ) -> Result<Located, StoreError> {
+        if entry.marker_ms.is_some() {
+            return Ok(Located::Marker(entry));
+        }
+        let key = keys::trash(bucket, name, entry.number);
+        let missing = || StoreError(format!("version {} of {bucket}/{name} has no record", entry.number));
+        let record = self.get::<TrashRecord>(&key)?.ok_or_else(missing)?.object;
+        Ok(Located::Version(StoredVersion { labels: self.labels(&key)?, key, record, entry: Some(entry) }))
+    }
+
+    pub(crate) fn locate(
+        &self,
+        VersionRef { bucket, name, version }: &VersionRef,
+    ) -> Result<Option<Located>, StoreError> {
+        let key = keys::object(bucket, name);
+        if let Some(record) = self.get(&key)? {
+            let labels = self.labels(&key)?;
+            if version.is_none_or(|id| id == labels.id) {
+                return Ok(Some(Located::Version(StoredVersion { key, record, labels, entry: None })));
+            }
+        }
+        let entry = match version {
+            _ if self.versioning(bucket)? == Versioning::Off => None,
+            Some(id) => self.history_entry(bucket, name, *id)?,
+            None => self.history(bucket, name, 1)?.pop(),
+        };
+        entry.map(|entry| self.locate_entry(bucket, name, entry)).transpose()
+    }
+}
+
+impl StoredVersion {
+    /// Fails with `Locked` if the bucket's retention or the version's own lock forbids its deletion.
+    pub(crate) fn check_unlocked(
+        &self,
+        bucket: &Bucket,
+        name: &ObjectName,
+        now_ms: u64,
+        bypass: bool,
+    ) -> Result<(), RpcError> {
+        check_retention(bucket, name, &self.record, now_ms)?;
+        let why = match self.labels.lock.retention.filter(|retention| retention.binds(now_ms, bypass)) {
+            _ if self.labels.lock.legal_hold => "under a legal hold".into(),
+            Some(retention) => {
+                format!("retained for another {} s", (retention.until_ms - now_ms).div_ceil(1000))
+            }
+            None => return Ok(()),
+        };
+        let reason = format!("version {} of {}/{name} is {why}", self.labels.id, bucket.name);
+        Err(RpcError::new(ErrorCode::Locked, reason).hint("`wmall ls --versions` shows the locks"))
+    }
+}
+
+pub(crate) fn check_retention(
+    bucket: &Bucket,
+    name: &ObjectName,
+    object: &ObjectRecord,
+    now_ms: u64,
+) -> Result<(), RpcError> {
+    let until = object.modified_ms.saturating_add(bucket.rules.retention_ms);
+    if bucket.rules.retention_ms == 0 || now_ms >= until {
+        return Ok(());
+    }
+    if bucket.rules.retention_ms == RETAIN_FOREVER_MS {
+        let reason = format!("{}/{name} is locked forever by the bucket's retention rule", bucket.name);
+        return Err(RpcError::new(ErrorCode::Locked, reason));
+    }
+    let left = std::time::Duration::from_millis(until - now_ms);
+    let reason = format!(
+        "{}/{name} is locked by the bucket's retention rule for another {} s",
+        bucket.name,
+        left.as_secs().max(1)
+    );
+    Err(RpcError::new(ErrorCode::Locked, reason))
+}

@@ -1,0 +1,235 @@
+//! Looks up and lists the versions of objects.
+
+use std::cmp::Reverse;
+
+use wmall_kv::StoreError;
+use wmall_proto::attributes::Attributes;
+use wmall_proto::file::{ObjectRecord, common_prefix};
+use wmall_proto::pool::Bucket;
+use wmall_proto::rpc::QueryReply;
+use wmall_proto::rpc::batch::ResolvedObject;
+use wmall_proto::versions::{
+    FoundVersion, Properties, VersionEntry, VersionId, VersionInfo, VersionKind, VersionListing, VersionRef,
+};
+use wmall_proto::{FileId, ObjectName, PoolName, RpcError, Topology};
+
+use super::{MAX_LISTING, QueryError, object_entry};
+use crate::file_pools::{placement, pool_to_read};
+use crate::history::{HistoryEntry, Located, StoredVersion};
+use crate::txn::{Txn, decode};
+use crate::{State, keys};
+
+/// A position in a listing: a name, and the number of its last listed version.
+struct After {
+    name: Vec<u8>,
+    /// `u64::MAX` for the current object, and 0 for the end of the name.
+    number: u64,
+}
+
+enum Scanned {
+    Current(ObjectRecord),
+    Earlier(HistoryEntry),
+}
+
+impl Scanned {
+    fn number(&self) -> u64 {
+        if let Self::Earlier(entry) = self { entry.number } else { u64::MAX }
+    }
+}
+
+fn moved_to(
+    txn: &Txn<'_>,
+    topology: &Topology,
+    bucket: &Bucket,
+    file: &FileId,
+) -> Result<Option<PoolName>, StoreError> {
+    if topology.pools.len() < 2 {
+        return Ok(None);
+    }
+    let pool = placement(txn, file)?.remove(&bucket.made_at).filter(|pool| *pool != bucket.pool);
+    Ok(pool.and_then(|pool| topology.pools.get(&pool)).map(|table| table.pool.name.clone()))
+}
+
+fn common<'a>(listing: &VersionListing, name: &'a ObjectName) -> Option<&'a str> {
+    common_prefix(name.as_str(), &listing.prefix, &listing.delimiter)
+        .filter(|_| !listing.delimiter.is_empty())
+}
+
+/// Returns the position after a version, or after its common prefix.
+fn position(listing: &VersionListing, name: &ObjectName, number: u64) -> After {
+    // UTF-8 never contains 0xff.
+    let name =
+        common(listing, name).map_or(name.as_str().into(), |prefix| [prefix.as_bytes(), &[0xff]].concat());
+    After { name, number }
+}
+
+impl State {
+    /// Looks up a version.
+    pub fn inspect(&self, wanted: &VersionRef, with_parts: bool) -> Result<FoundVersion, QueryError> {
+        let derived = self.read();
+        let bucket = self.bucket(&wanted.bucket)?;
+        let txn = Txn::new(&*self.store);
+        let version =
+            match txn.locate(wanted)?.ok_or_else(|| RpcError::not_found(format!("object {wanted}")))? {
+                Located::Marker(entry) => return Ok(FoundVersion::Marker(entry.id)),
+                Located::Version(version) => version,
+            };
+        let expiry = txn.expiry(&bucket, &wanted.name, &version)?;
+        let StoredVersion { key, record, labels, .. } = version;
+        let parts = if with_parts { txn.get(&keys::layout(&key))?.unwrap_or_default() } else { Vec::new() };
+        let info = VersionInfo {
+            id: txn.shown_id(&bucket.name, labels.id)?,
+            properties: Properties {
+                tags: labels.tags,
+                lock: labels.lock.with_bucket(&bucket.rules, &record),
+                parts,
+            },
+            expiry,
+            moved_to: moved_to(&txn, &derived.topology, &bucket, &record.file)?,
+        };
+        let file = self.file_page(&record.file, 0)?;
+        let pool = pool_to_read(&txn, &file, &bucket)?;
+        let attributes = txn.get(&keys::attributes(&key))?;
+        Ok(FoundVersion::Object(Box::new(ResolvedObject { record, pool, file, attributes }), info))
+    }
+
+    /// Returns the next `count` versions in the order of the listing.
+    fn scan_versions(
+        &self,
+        listing: &VersionListing,
+        after: Option<&After>,
+        count: usize,
+    ) -> Result<Vec<(ObjectName, Scanned)>, StoreError> {
+        let base = keys::objects(&listing.bucket);
+        let cursor = after.map(|after| [&base[..], &after.name].concat());
+        let mut found = Vec::new();
+        for pair in self.store.scan(&[&base, listing.prefix.as_bytes()].concat(), cursor.as_deref(), count)? {
+            let object = object_entry(&base, &pair)?;
+            found.push((object.name, Scanned::Current(object.record)));
+        }
+        if listing.with_history {
+            let base = keys::histories(&listing.bucket);
+            let cursor =
+                after.map(|after| [&base[..], &after.name, &[0], &(!after.number).to_be_bytes()].concat());
+            for (key, value) in
+                self.store.scan(&[&base, listing.prefix.as_bytes()].concat(), cursor.as_deref(), count)?
+            {
+                let (_, name, _) = keys::parse_trash(&key)
+                    .ok_or_else(|| StoreError("the key of a version is corrupt".into()))?;
+                found.push((name, Scanned::Earlier(decode(&value)?)));
+            }
+            found.sort_by_cached_key(|(name, version)| (name.clone(), Reverse(version.number())));
+            found.truncate(count);
+        }
+        Ok(found)
+    }
+
+    /// Lists versions. As in `delimited.rs`, the scan seeks past each common prefix.
+    pub(super) fn versions(
+        &self,
+        topology: &Topology,
+        listing: &VersionListing,
+    ) -> Result<QueryReply, QueryError> {
+        let bucket = self.bucket(&listing.bucket)?;
+        let txn = Txn::new(&*self.store);
+        let limit = listing.limit.clamp(1, MAX_LISTING) as usize;
+        let mut entries = Vec::new();
+        let mut after = None;
+        if let Some(name) = &listing.after {
+            let number = match listing.after_version {
+                None => 0,
+                Some(VersionId::Number(number)) => number,
+                Some(VersionId::Null) => txn.get(&keys::null_entry(&bucket.name, name))?.unwrap_or(u64::MAX),
+            };
+            after = Some(position(listing, name, number));
+            entries.extend(
+                promoted(&txn, listing, name, number)?
+                    .map(|record| entry(&txn, topology, &bucket, name.clone(), Scanned::Current(record)))
+                    .transpose()?,
+            );
+        }
+        let mut step = if listing.delimiter.is_empty() { limit + 1 } else { 2 };
+        while entries.len() <= limit {
+            let found = self.scan_versions(listing, after.as_ref(), step.min(limit + 1 - entries.len()))?;
+            if found.is_empty() {
+                break;
+            }
+            step *= 2;
+            for (name, version) in found {
+                after = Some(position(listing, &name, version.number()));
+                if let Some(name) = common(listing, &name).and_then(|prefix| prefix.parse().ok()) {
+                    entries.push(VersionEntry {
+                        name,
+                        version: VersionId::Null,
+                        is_latest: false,
+                        kind: VersionKind::Prefix,
+                    });
+                    step = 2;
+                    break;
+                }
+                entries.push(entry(&txn, topology, &bucket, name, version)?);
+            }
+        }
+        let more = entries.len() > limit;
+        entries.truncate(limit);
+        Ok(QueryReply::Versions(entries, more))
+    }
+}
+
+/// Returns the current object if it follows the listing's position. A caller who deletes each page makes an older version
+/// current.
+fn promoted(
+    txn: &Txn<'_>,
+    listing: &VersionListing,
+    name: &ObjectName,
+    number: u64,
+) -> Result<Option<ObjectRecord>, StoreError> {
+    let is_listed = name.as_str().starts_with(&listing.prefix) && common(listing, name).is_none();
+    let Some(last) = listing.after_version.filter(|_| is_listed) else { return Ok(None) };
+    let key = keys::object(&listing.bucket, name);
+    let follows = match txn.labels(&key)?.id {
+        VersionId::Number(current) => current < number,
+        VersionId::Null => {
+            last != VersionId::Null
+                && txn.history(&listing.bucket, name, 1)?.iter().all(|newest| newest.number < number)
+        }
+    };
+    if follows { txn.get(&key) } else { Ok(None) }
+}
+
+fn entry(
+    txn: &Txn<'_>,
+    topology: &Topology,
+    bucket: &Bucket,
+    name: ObjectName,
+    scanned: Scanned,
+) -> Result<VersionEntry, StoreError> {
+    let located = match scanned {
+        Scanned::Earlier(entry) => txn.locate_entry(&bucket.name, &name, entry)?,
+        Scanned::Current(record) => {
+            let key = keys::object(&bucket.name, &name);
+            Located::Version(StoredVersion { labels: txn.labels(&key)?, key, record, entry: None })
+        }
+    };
+    Ok(match located {
+        Located::Marker(marker) => {
+            let latest = txn.locate(&VersionRef::latest(&bucket.name, &name))?;
+            let is_latest = matches!(latest, Some(Located::Marker(latest)) if latest.number == marker.number);
+            VersionEntry {
+                name,
+                version: marker.id,
+                is_latest,
+                kind: VersionKind::DeleteMarker { modified_ms: marker.marker_ms.unwrap_or(0) },
+            }
+        }
+        Located::Version(StoredVersion { key, record, labels, entry }) => {
+            let kind = VersionKind::Object {
+                etag: txn.get::<Attributes>(&keys::attributes(&key))?.map(|attributes| attributes.etag),
+                lock: labels.lock.with_bucket(&bucket.rules, &record),
+                moved_to: moved_to(txn, topology, bucket, &record.file)?,
+                record,
+            };
+            VersionEntry { name, version: labels.id, is_latest: entry.is_none(), kind }
+        }
+    })
+}

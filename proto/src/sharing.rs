@@ -1,0 +1,156 @@
+//! Rights that a bucket gives to the callers of gateways, in addition to their scopes, and its other settings for gateways.
+
+use std::collections::BTreeSet;
+
+use bincode::{Decode, Encode};
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use crate::NodeName;
+use crate::identity::Access;
+use crate::versions::Versioning;
+
+/// Maximum number of rights per bucket.
+pub const MAX_RIGHTS: usize = 256;
+/// Maximum encoded size of a [`Setting`], in bytes.
+pub const MAX_SETTING_BYTES: usize = 64 << 10;
+
+/// What a right allows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode, Serialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum Permission {
+    /// Download current objects.
+    Read,
+    /// List current objects.
+    List,
+    /// Upload, replace and tag objects.
+    Write,
+    /// Delete current objects.
+    Delete,
+    /// Download versions by their ids.
+    ReadVersions,
+    /// List versions.
+    ListVersions,
+    /// Delete versions by their ids.
+    DeleteVersions,
+    /// List unfinished multipart uploads.
+    ListUploads,
+}
+
+impl Permission {
+    /// All permissions.
+    pub const EVERY: &[Self] = &[
+        Self::Read,
+        Self::List,
+        Self::Write,
+        Self::Delete,
+        Self::ReadVersions,
+        Self::ListVersions,
+        Self::DeleteVersions,
+        Self::ListUploads,
+    ];
+
+    /// Returns the name that the command line uses.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Read => "read",
+            Self::List => "list",
+            Self::Write => "write",
+            Self::Delete => "delete",
+            Self::ReadVersions => "read-versions",
+            Self::ListVersions => "list-versions",
+            Self::DeleteVersions => "delete-versions",
+            Self::ListUploads => "list-uploads",
+        }
+    }
+
+    /// Returns the level of a scope that includes the permission.
+    pub fn access(self) -> Access {
+        if matches!(self, Self::Write | Self::Delete | Self::DeleteVersions) {
+            Access::Write
+        } else {
+            Access::Read
+        }
+    }
+}
+
+/// Permissions on the objects with a prefix.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
+pub struct Right {
+    /// The user whose access keys have the right. Unset for anyone, also without a key.
+    pub user: Option<NodeName>,
+    /// The start of the names that the right covers.
+    pub prefix: String,
+    /// Whether the name, or the prefix of a listing, must equal `prefix`.
+    pub is_exact: bool,
+    /// What the right allows.
+    pub permissions: BTreeSet<Permission>,
+}
+
+impl Right {
+    /// Returns whether the right allows an operation on a name, or a listing of a prefix.
+    pub fn allows(&self, permission: Permission, name: &str) -> bool {
+        self.permissions.contains(&permission)
+            && if self.is_exact { name == self.prefix } else { name.starts_with(&self.prefix) }
+    }
+}
+
+impl std::fmt::Display for Right {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let who = self.user.as_ref().map_or("--anyone".into(), |user| format!("--user {user}"));
+        write!(f, "{who} --prefix {:?}{}", self.prefix, if self.is_exact { " --exact" } else { "" })?;
+        self.permissions.iter().try_for_each(|permission| write!(f, " {}", permission.as_str()))
+    }
+}
+
+/// Guards against public access, as in S3's `PublicAccessBlock`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
+pub struct PublicBlock {
+    /// The bucket cannot be made public.
+    pub rejects_public: bool,
+    /// The bucket does not count as public.
+    pub ignores_public: bool,
+    /// No right can be given to anyone.
+    pub rejects_rights: bool,
+    /// Rights for anyone have no effect.
+    pub ignores_rights: bool,
+}
+
+/// Who may use a bucket without a scope.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Sharing {
+    /// The rights.
+    pub rights: Vec<Right>,
+    /// The guards, if they are configured.
+    pub block: Option<PublicBlock>,
+}
+
+/// A text that gateways store with a bucket. The metadata nodes do not interpret it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub enum Document {
+    /// The CORS configuration.
+    Cors,
+    /// The bucket's tags.
+    Tags,
+    /// The policy from which the rights were derived. Any other change of the rights removes it.
+    Policy,
+}
+
+/// A change of a bucket's settings.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub enum Setting {
+    /// Changes the versioning.
+    Versioning(Versioning),
+    /// Stores or removes [`Document::Cors`].
+    Cors(Option<String>),
+    /// Stores or removes [`Document::Tags`].
+    Tags(Option<String>),
+    /// Replaces all rights, and [`Document::Policy`].
+    Policy(Vec<Right>, Option<String>),
+    /// Replaces the right with the same user and prefix. Without permissions, removes it.
+    Right(Right),
+    /// Sets or removes the guards against public access.
+    PublicBlock(Option<PublicBlock>),
+    /// Replaces all lifecycle rules. Several may have the same id.
+    Lifecycle(Vec<crate::lifecycle::LifecycleRule>),
+}
