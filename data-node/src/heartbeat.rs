@@ -45,7 +45,8 @@ const DENIED_RETRY: Duration = Duration::from_secs(5);
 const SAVE_MAP_INTERVAL: Duration = Duration::from_secs(3);
 /// Maximum number of pieces per `CheckCommitted` request.
 const CHECK_PAGE: usize = 1024;
-/// The pause after a page of a reconciliation scan, as a multiple of the time that the page took.
+/// The pause after a page of a reconciliation scan, as a multiple of the time that the page took. There is none
+/// while repairs wait for the scan.
 const REST_FACTOR: u32 = 4;
 /// Interval between reconciliation scans of staged pieces. These also find pieces that reappeared after a
 /// restart.
@@ -345,9 +346,10 @@ impl HeartbeatLoop {
         };
         let started = Instant::now();
         let walking = self.reconcile_next_page().await?;
+        let delays_repairs = !work.is_empty() && self.walk.as_ref().is_some_and(|walk| walk.all);
         // Notify backfill last, so that it fetches no piece that a pending feed item would delete.
         self.work.send_replace(work);
-        Ok(match (more, walking) {
+        Ok(match (more || delays_repairs, walking) {
             (true, _) => Duration::ZERO,
             (false, true) => self.pause().min(started.elapsed() * REST_FACTOR),
             (false, false) => self.pause(),

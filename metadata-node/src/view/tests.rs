@@ -170,3 +170,17 @@ async fn a_view_that_is_older_than_the_log_is_built_anew_from_the_snapshot() {
     let expected = Expected { before: pairs(&own), after: pairs(&state) };
     expected.check("it has its name and the log is purged", member.path(), false, INSTALLED);
 }
+
+#[test]
+fn the_commit_feed_survives_a_restart_and_stays_out_of_snapshots() {
+    let directory = tempfile::tempdir().unwrap();
+    let (log, snapshots) = open_parts(directory.path());
+    let state = open(directory.path(), &log, &snapshots).unwrap();
+    apply(&state, OWN);
+    assert!(pairs(&state).keys().all(|key| key[0] != 0));
+    let (epoch, _) = state.feed((0, 0), &[]);
+    state.flush();
+    drop(state);
+    let (_, page) = open(directory.path(), &log, &snapshots).unwrap().feed((epoch, OWN - 1), &[]);
+    assert_eq!(page, wmall_proto::feed::FeedPage::Items { position: OWN, items: Vec::new(), more: false });
+}

@@ -43,7 +43,8 @@ impl State {
             outputs.push(context.apply_entry(log_id, entry)?);
         }
         let clock = context.derived.counters.clock;
-        let changes = context.finish();
+        let mut changes = context.finish();
+        derived.feed.save(&mut changes);
         self.store.apply_owned(changes)?;
         self.publish_clock(clock);
         Ok(outputs)

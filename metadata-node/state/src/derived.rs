@@ -202,7 +202,7 @@ impl Derived {
             Ok(())
         })?;
         let start = applied.index();
-        let feed = FeedRing::new(start);
+        let feed = FeedRing::load(store, start)?;
         let mut derived = Self {
             applied,
             recent: RecentDeltas::new(topology.version),

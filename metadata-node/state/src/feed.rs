@@ -1,9 +1,17 @@
 //! The commit feed: a ring buffer of recent chunk commits, deletions, slot releases and fence changes. Data
 //! nodes follow it through their heartbeats.
+//!
+//! Each member keeps a copy of the ring in its state database, outside snapshots. Without that copy, a restart of all
+//! members would make every data node that was one entry behind ask about all its pieces.
 
 use std::collections::VecDeque;
 
+use wmall_kv::{Changes, Store, StoreError};
+use wmall_proto::codec::encode;
 use wmall_proto::feed::{FeedItem, FeedPage};
+
+use crate::keys;
+use crate::txn::decode;
 
 /// Capacity of the ring, in items. A node that falls further behind has to ask about each of its pieces
 /// instead.
@@ -16,15 +24,39 @@ pub(crate) struct FeedRing {
     base: u64,
     last: u64,
     entries: VecDeque<(u64, FeedItem)>,
+    unsaved: Changes,
 }
 
 impl FeedRing {
     pub(crate) fn new(base: u64) -> Self {
-        Self { base, last: base, entries: VecDeque::new() }
+        Self { base, last: base, entries: VecDeque::new(), unsaved: Changes::new() }
+    }
+
+    /// Loads the stored ring if it ends at the index `applied`. Otherwise, as after a snapshot, the ring is empty.
+    pub(crate) fn load(store: &dyn Store, applied: u64) -> Result<Self, StoreError> {
+        let mut ring = Self::new(applied);
+        let range = store.get(keys::FEED_RANGE)?.map(|value| decode::<(u64, u64)>(&value)).transpose()?;
+        let Some((base, _)) = range.filter(|&(_, last)| last == applied) else { return Ok(ring) };
+        ring.base = base;
+        for (_, value) in store.scan(keys::FEED_ENTRIES, Some(&keys::feed_entry(base)), MAX_ITEMS)? {
+            let (index, items): (u64, Vec<FeedItem>) = decode(&value)?;
+            ring.entries.extend(items.into_iter().map(|item| (index, item)));
+        }
+        Ok(ring)
+    }
+
+    /// Adds the ring's changes to the batch that stores the applied entries.
+    pub(crate) fn save(&mut self, changes: &mut Changes) {
+        changes.extend(std::mem::take(&mut self.unsaved));
+        changes.insert(keys::FEED_RANGE.to_vec(), Some(encode(&(self.base, self.last))));
     }
 
     pub(crate) fn push(&mut self, index: u64, items: impl IntoIterator<Item = FeedItem>) {
         self.last = index;
+        let items = Vec::from_iter(items);
+        if !items.is_empty() {
+            self.unsaved.insert(keys::feed_entry(index), Some(encode(&(index, &items))));
+        }
         self.entries.extend(items.into_iter().map(|item| (index, item)));
         while self.entries.len() > MAX_ITEMS {
             // Evict all items of a Raft entry together, so that `base` never splits an entry.
@@ -33,6 +65,7 @@ impl FeedRing {
                 self.entries.pop_front();
             }
             self.base = oldest;
+            self.unsaved.insert(keys::feed_entry(oldest), None);
         }
         // Exceeding the limit doubles the capacity, and a ring eventually touches all of it. Give the excess
         // back.
@@ -120,5 +153,22 @@ mod tests {
         assert!(ring.entries.len() <= MAX_ITEMS);
         assert_eq!(ring.entries.front().map(|e| e.0), Some(ring.base + 1));
         assert!(matches!(ring.page(0, |_| true), FeedPage::Behind { .. }));
+    }
+
+    #[test]
+    fn a_stored_ring_is_bounded_and_is_ignored_unless_it_ends_at_the_applied_entry() {
+        let store = wmall_kv::MemoryStore::default();
+        let mut ring = FeedRing::new(0);
+        for index in 1..=6 {
+            ring.push(index, vec![FeedItem::Fenced { before_ms: index }; MAX_ITEMS / 4]);
+            let mut changes = Changes::new();
+            ring.save(&mut changes);
+            store.apply(&changes).unwrap();
+        }
+        assert_eq!(store.scan(keys::FEED_ENTRIES, None, 10).unwrap().len(), 4);
+        assert_eq!(store.freeze_all().unwrap().count(), 0);
+        let loaded = FeedRing::load(&store, 6).unwrap();
+        assert!((0..8).all(|position| loaded.page(position, |_| true) == ring.page(position, |_| true)));
+        assert_eq!(FeedRing::load(&store, 7).unwrap().page(6, |_| true), FeedPage::Behind { position: 7 });
     }
 }

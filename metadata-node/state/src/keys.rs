@@ -19,6 +19,14 @@ pub(crate) const ANSWERS: &[u8] = b"q";
 pub(crate) const GROUP_COUNTS: &[u8] = b"g";
 pub(crate) const TICKETS: &[u8] = b"t";
 
+/// The commit feed differs between members. Its keys start with a zero byte, which keeps them out of snapshots.
+pub(crate) const FEED_RANGE: &[u8] = b"\0feed-range";
+pub(crate) const FEED_ENTRIES: &[u8] = b"\0feed/";
+
+pub(crate) fn feed_entry(index: u64) -> Vec<u8> {
+    [FEED_ENTRIES, &index.to_be_bytes()].concat()
+}
+
 fn key(kind: u8, parts: &[&[u8]]) -> Vec<u8> {
     let mut out = vec![kind];
     parts.iter().for_each(|p| out.extend_from_slice(p));

@@ -76,7 +76,8 @@ pub trait Freeze: Store {
     fn freeze(&self, prefix: &[u8]) -> Result<Pairs, StoreError>;
 }
 
-/// An ordered key-value store. Keys that start with a zero byte are reserved for internal use.
+/// An ordered key-value store. Keys that start with a zero byte are local to a node: a scan
+/// without a prefix skips them.
 ///
 /// Methods return a [`StoreError`] if the storage engine fails.
 pub trait Store: Send + Sync + 'static {

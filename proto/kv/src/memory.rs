@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, RwLock};
 
-use super::{Changes, Freeze, Pair, Pairs, Store, StoreError, length};
+use super::{Changes, Freeze, Pair, Pairs, Store, StoreError};
 
 type Map = std::collections::BTreeMap<Vec<u8>, Vec<u8>>;
 
@@ -44,18 +44,7 @@ impl Store for MemoryStore {
         (limit, bytes): (usize, usize),
     ) -> Result<Vec<Pair>, StoreError> {
         let map = self.now.read().unwrap();
-        let behind = |k: &Vec<u8>| after.is_none_or(|a| k.as_slice() > a);
-        let pairs = map.range(prefix.to_vec()..).take_while(|(k, _)| k.starts_with(prefix));
-        let pairs = pairs.filter(|(k, _)| behind(k)).map(|(k, v)| (k.clone(), v.clone()));
-        let (mut out, mut taken) = (Vec::new(), 0);
-        for pair in pairs.take(limit) {
-            taken += length(&pair);
-            out.push(pair);
-            if taken >= bytes {
-                break;
-            }
-        }
-        Ok(out)
+        crate::page(map.range(crate::range_of(prefix, after)).take(limit).map(Ok), prefix, bytes)
     }
 
     fn apply(&self, changes: &Changes) -> Result<(), StoreError> {
