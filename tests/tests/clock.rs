@@ -344,3 +344,27 @@ fn a_member_that_renewed_itself_ahead_takes_part_again(cluster: &Cluster, clocks
     clocks.start(other);
     wait_for_members(cluster, "all");
 }
+
+#[test]
+#[ignore = "test-all: needs libfaketime"]
+fn an_upload_that_starts_during_an_election_waits_for_the_cluster_time() {
+    if !is_there() {
+        return;
+    }
+    let cluster = quick();
+    wait_for_members(&cluster, "before");
+    let leader = cluster.leader();
+    let follower = MEMBERS.into_iter().find(|member| *member != leader).unwrap();
+    cluster.devnet("kill", follower, &[]);
+    cluster.devnet("kill", &leader, &[]);
+    std::thread::sleep(HELD);
+    let file = cluster.write("in", b"content");
+    let config = cluster.config();
+    let upload =
+        std::thread::spawn(move || wmall_at("+3h", &["--config", &config, "put", &file, "before/file"]));
+    std::thread::sleep(HELD);
+    cluster.devnet("start", follower, &[]);
+    let output = upload.join().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    cluster.assert_content("before/file", b"content");
+}

@@ -183,7 +183,7 @@ impl Client {
         name: ObjectName,
         attributes: Attributes,
     ) -> Result<UploadId, ClientError> {
-        self.inner.need_map().await?;
+        self.inner.need_map_and_time().await?;
         let attributes = self.inner.place(&bucket).await?.seal(attributes)?;
         let id = UploadId::new(self.inner.map.now_ms(), wmall_base::random::bytes());
         self.name(NameCommand::BeginMultipart(bucket, name, id, attributes)).await.map(|()| id)

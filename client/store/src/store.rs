@@ -409,6 +409,17 @@ impl ClientInner {
         if self.map.topology().version == 0 { self.refresh().await } else { Ok(()) }
     }
 
+    /// Fetches the cluster map and the cluster's time, unless both are cached. No member reports the time during an election,
+    /// and the local clock is no substitute: after an outage, the cluster's clock may be hours behind.
+    pub(crate) async fn need_map_and_time(&self) -> Result<(), RpcError> {
+        self.need_map().await?;
+        if self.map.has_clock_reading_within(Duration::MAX) {
+            Ok(())
+        } else {
+            Box::pin(self.refresh_from_leader()).await
+        }
+    }
+
     /// Fetches a cluster map that includes every acknowledged change. Only such a map proves that a pool does
     /// not exist.
     pub(crate) async fn refresh_from_leader(&self) -> Result<(), RpcError> {

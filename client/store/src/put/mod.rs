@@ -79,6 +79,7 @@ impl Client {
         reader: &mut R,
         options: &PutOptions,
     ) -> Result<PutSummary, ClientError> {
+        self.inner.need_map_and_time().await?;
         self.put_all(reader, options, self.new_upload()).await
     }
 
@@ -135,6 +136,7 @@ impl Client {
     ) -> Result<PutSummary, ClientError> {
         let failed = |source| ClientError::Local { what: "reading the input", source };
         let start = reader.stream_position().await.map_err(failed)?;
+        self.inner.need_map_and_time().await?;
         let upload = self.new_upload();
         if let Put::Done(summary, _) = self.put_once(reader, options, upload, true).await? {
             return Ok(summary);
@@ -153,7 +155,6 @@ impl Client {
         claims: bool,
     ) -> Result<Put, ClientError> {
         let chunk_size = check_chunk_size(options.chunk_size.unwrap_or(DEFAULT_CHUNK_SIZE))?;
-        self.inner.need_map().await?;
         let place = match &options.object {
             Some((bucket, _)) => Some(self.inner.place(bucket).await?),
             None => None,

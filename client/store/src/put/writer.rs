@@ -37,7 +37,7 @@ impl Client {
     /// `NotFound` if the bucket does not exist, `BadRequest` if `options` names no object.
     pub async fn writer(&self, options: PutOptions) -> Result<ObjectWriter, ClientError> {
         let unnamed = || RpcError::new(ErrorCode::BadRequest, "a writer needs an object name");
-        self.inner.need_map().await?;
+        self.inner.need_map_and_time().await?;
         let place = self.inner.place(&options.object.as_ref().ok_or_else(unnamed)?.0).await?;
         self.writer_at(place, options)
     }
@@ -53,7 +53,7 @@ impl Client {
         mut options: PutOptions,
         expected: Option<FileId>,
     ) -> Result<ObjectWriter, ClientError> {
-        self.inner.need_map().await?;
+        self.inner.need_map_and_time().await?;
         let pool = match &options.object {
             Some((bucket, _)) => self.inner.place(bucket).await?.pool,
             None => self.inner.pool(options.pool.as_ref(), options.scheme).await?.id,
