@@ -86,8 +86,8 @@ s3-conformance: tools ## Run a checkout of ceph/s3-tests against a gateway: make
 	@test -f "$(S3TESTS)/pytest.ini" || { echo "usage: make s3-conformance S3TESTS=checkout-of-ceph/s3-tests" >&2; exit 2; }
 	./tests/cargo.sh build --workspace --bin wmall
 	python3 -m venv $(TOOLS)/s3-tests
-	$(TOOLS)/s3-tests/bin/pip install -q -r "$(S3TESTS)/requirements.txt" -c tests/s3/requirements.txt pytest-timeout
-	PATH="$(TOOLS)/s3-tests/bin:$$PATH" ./tests/s3/conformance.sh $(BIN) "$(S3TESTS)" target/s3-conformance
+	$(TOOLS)/s3-tests/bin/pip install -q -r "$(S3TESTS)/requirements.txt" -c tests/s3/requirements.txt pytest-timeout minio==7.2.20
+	PATH="$(TOOLS)/s3-tests/bin:$$PATH" ./tests/s3/conformance.sh $(or $(SERVER),$(BIN)) "$(S3TESTS)" target/s3-conformance
 
 quick: tools ## Run the fast tests, without cluster tests or simulation
 	@$(RUN) test '^(wmall|repository)'

@@ -29,7 +29,7 @@ case $1 in
     # The guide's settings, on a free port and without TLS.
     port=$(python3 -c 'import socket; print(socket.create_server(("127.0.0.1", 0)).getsockname()[1])')
     {
-      echo 'daemon off; master_process off; pid nginx.pid; events {} http { access_log off;'
+      echo "user $(id -un) $(id -gn); daemon off; master_process off; pid nginx.pid; events {} http { access_log off;"
       printf '%s_temp_path tmp;\n' client_body proxy fastcgi uwsgi scgi
       sed -n '/^server {/,/^}/p' "$here/../../docs/guides/gateway.md" |
         sed "/ssl_certificate/d; s,listen .*;,listen 127.0.0.1:$port;,; s,http://127.0.0.1:9000,$AWS_ENDPOINT_URL,"

@@ -20,7 +20,8 @@ const OBJECT: Names = "acl meta-* storage-class tagging";
 const LOCK: Names = "object-lock-legal-hold object-lock-mode object-lock-retain-until-date";
 const BYPASS: Names = "bypass-governance-retention";
 const COPY: Names = "copy-source copy-source-if-match copy-source-if-none-match copy-source-if-modified-since \
-                     copy-source-if-unmodified-since metadata-directive tagging-directive";
+                     copy-source-if-unmodified-since metadata-directive object-annotation-directive \
+                     tagging-directive";
 const LISTING: Names = "continuation-token delimiter encoding-type fetch-owner key-marker list-type marker max-keys \
                         max-uploads prefix start-after upload-id-marker uploads version-id-marker versions";
 /// Standard headers that would restrict a change, but are not implemented.

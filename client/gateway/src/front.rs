@@ -175,6 +175,7 @@ impl Front {
         if signed == Signed::V2 {
             Box::pin(signature_v2::verify(call, &mut head, &query)).await?;
         }
+        let wants_attributes = query.get("attributes").is_some();
         if matches!(head.method, Method::GET | Method::HEAD)
             && let Some(read) = key.and_then(|key| Read::of(bucket, key, query, signed != Signed::Not))
         {
@@ -182,7 +183,15 @@ impl Front {
         }
         head.extensions.insert(call.clone());
         let response = self.service.call(Request::from_parts(head, body)).await;
-        response.map_err(|_| s3_error!(InternalError, "cannot build the response"))
+        let mut response = response.map_err(|_| s3_error!(InternalError, "cannot build the response"))?;
+        // `s3s` quotes every ETag, but `GetObjectAttributes` has it bare.
+        if let Some(xml) = response.body().bytes().filter(|_| wants_attributes) {
+            *response.body_mut() = String::from_utf8_lossy(&xml)
+                .replace("<ETag>\"", "<ETag>")
+                .replace("\"</ETag>", "</ETag>")
+                .into();
+        }
+        Ok(response)
     }
 }
 
