@@ -11,6 +11,7 @@ export S3TEST_CONF=$work/s3tests.conf AWS_EC2_METADATA_DISABLED=true
 # Each branch starts a server at `address`, and defines `add_user NAME SCOPE`, which prints the user's key.
 if [ "${program##*/}" = minio ]; then
   expected=/dev/null
+  export PYTHONPATH=$here PYTEST_PLUGINS=own_prefix
   address=127.0.0.1:$(python3 -c 'import socket; print(socket.create_server(("127.0.0.1", 0)).getsockname()[1])')
   HOME=$work MINIO_UPDATE=off MINIO_BROWSER=off "$program" server --address "$address" "$work/data" >"$results/server.log" 2>&1 &
   trap 'kill $!; wait; rm -rf "$work"' EXIT
@@ -24,8 +25,9 @@ root = minio.credentials.StaticProvider("minioadmin", "minioadmin")
 pool = urllib3.PoolManager(retries=urllib3.Retry(8, backoff_factor=0.2, status_forcelist=[503]))
 admin = minio.MinioAdmin(endpoint=address, credentials=root, secure=False, http_client=pool)
 admin.user_add(user, "test-secret")
-if scope == "*:admin":
-    admin.policy_set("readwrite", user=user)
+statement = {"Effect": "Allow", "Action": "s3:*" if scope == "*:admin" else "s3:ListAllMyBuckets", "Resource": "arn:aws:s3:::*"}
+admin.policy_add(user, policy={"Version": "2012-10-17", "Statement": [statement]})
+admin.policy_set(user, user=user)
 print(f"access_key = {user}\nsecret_key = test-secret")
 END
   }

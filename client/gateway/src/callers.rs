@@ -17,6 +17,8 @@ use crate::memory::{Memory, Share};
 
 /// How much of an unused rate a caller can save up.
 const BURST: Duration = Duration::from_secs(1);
+/// How long a request may be delayed to keep its caller within its rate. Stock clients give up after a few rejections.
+const MAX_DELAY: Duration = Duration::from_secs(2);
 /// Number of callers at which the idle ones are pruned. It exceeds the number of connections.
 const MAX_CALLERS: usize = 16_384;
 
@@ -119,12 +121,7 @@ impl Callers {
         Origin { address, is_https: scheme.map_or(self.has_tls, |scheme| scheme == "https") }
     }
 
-    /// Admits a request, which counts as running until the permit is dropped.
-    pub(crate) fn admit(
-        &self,
-        key: Option<KeyId>,
-        address: IpAddr,
-    ) -> S3Result<(Arc<Caller>, OwnedSemaphorePermit)> {
+    fn caller(&self, key: Option<KeyId>, address: IpAddr) -> Arc<Caller> {
         let identity = match (key, address) {
             (Some(key), _) => Identity::Key(key),
             // One subscriber has a whole /64.
@@ -146,21 +143,37 @@ impl Callers {
                 bytes: Rate::new(limit.bytes),
             })
         });
-        if caller.requests.charge(1, Duration::ZERO).is_none() {
-            return Err(s3_error!(SlowDown, "a caller is limited to {} requests per second", limit.requests));
+        caller.clone()
+    }
+
+    /// Admits a request, which counts as running until the permit is dropped.
+    pub(crate) async fn admit(
+        &self,
+        key: Option<KeyId>,
+        address: IpAddr,
+    ) -> S3Result<(Arc<Caller>, OwnedSemaphorePermit)> {
+        let caller = self.caller(key, address);
+        let Ok(running) = caller.running.clone().try_acquire_owned() else {
+            return Err(s3_error!(SlowDown, "a caller is limited to {} requests at once", self.max_running));
+        };
+        let Some(delay) = caller.requests.charge(1, MAX_DELAY) else {
+            return Err(s3_error!(
+                SlowDown,
+                "a caller is limited to {} requests per second",
+                caller.requests.per_second
+            ));
+        };
+        if !delay.is_zero() {
+            tokio::time::sleep(delay).await;
         }
-        let running = caller.running.clone().try_acquire_owned();
-        Ok((
-            caller.clone(),
-            running.map_err(|_| {
-                s3_error!(SlowDown, "a caller is limited to {} requests at once", self.max_running)
-            })?,
-        ))
+        Ok((caller, running))
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use futures_util::FutureExt;
+
     use super::*;
 
     fn callers() -> Callers {
@@ -188,7 +201,7 @@ mod tests {
     #[test]
     fn an_ipv6_network_is_one_caller_with_half_of_the_connections() {
         let callers = callers();
-        let admit = |address: &str| callers.admit(None, address.parse().unwrap());
+        let admit = |address: &str| callers.admit(None, address.parse().unwrap()).now_or_never().unwrap();
         let _running = admit("2001:db8::1").unwrap();
         assert!(admit("2001:db8::2").is_err());
         assert!(admit("2001:db8:0:1::1").is_ok());

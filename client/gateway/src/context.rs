@@ -98,8 +98,11 @@ impl Call {
         if let Some(credentials) = credentials {
             let _ = self.session.set(self.gateway.sessions.get(&credentials.access_key).await?);
         }
-        let admitted =
-            self.gateway.callers.admit(self.session.get().map(|session| session.id), self.origin.address);
+        let admitted = self
+            .gateway
+            .callers
+            .admit(self.session.get().map(|session| session.id), self.origin.address)
+            .await;
         self.is_throttled.store(admitted.is_err(), std::sync::atomic::Ordering::Relaxed);
         let _ = self.admitted.set(admitted?);
         Ok(())

@@ -42,6 +42,7 @@ pub(crate) struct Observer {
     pub(crate) received: AtomicU64,
     aborted: IntCounter,
     failed: AtomicU64,
+    throttled: AtomicU64,
     dropped: IntCounter,
     log: Option<SyncSender<Access>>,
 }
@@ -80,6 +81,7 @@ impl Observer {
                 "Access log lines that stdout did not take in time.",
             )?,
             failed: AtomicU64::new(0),
+            throttled: AtomicU64::new(0),
             received: AtomicU64::new(0),
             log,
         })
@@ -94,6 +96,7 @@ impl Observer {
                 .sum::<u64>()
                 - earlier.requests,
             failed: self.failed.load(Relaxed) - earlier.failed,
+            throttled: self.throttled.load(Relaxed) - earlier.throttled,
             received_bytes: self.received.load(Relaxed) - earlier.received_bytes,
             sent_bytes: self.sent.get() - earlier.sent_bytes,
         }
@@ -105,6 +108,7 @@ impl Observer {
         self.seconds.with_label_values(&[method]).observe(took.as_secs_f64());
 
         self.aborted.inc_by(access.aborted.into());
+        self.throttled.fetch_add(access.throttled.into(), Relaxed);
         if access.aborted || matches!(access.status, 500 | 503 | 507) && !access.throttled {
             self.failed.fetch_add(1, Relaxed);
         }

@@ -94,7 +94,7 @@ struct Sections {
     findings: Vec<FindingRow>,
     zones: Vec<Zone>,
     members: Vec<MemberRow>,
-    gateways: Vec<[String; 6]>,
+    gateways: Vec<[String; GatewayTraffic::COLUMNS.len()]>,
     chain: Option<ChainSection>,
     jobs: Vec<JobRow>,
     events: Vec<(String, String)>,

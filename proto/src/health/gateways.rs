@@ -48,6 +48,8 @@ pub struct Traffic {
     pub requests: u64,
     /// Requests that failed through no fault of the caller.
     pub failed: u64,
+    /// Requests that were rejected because their caller exceeded a limit.
+    pub throttled: u64,
     /// Bytes of request bodies.
     pub received_bytes: u64,
     /// Bytes of response bodies.
@@ -67,25 +69,28 @@ pub struct GatewayTraffic {
 
 impl GatewayTraffic {
     /// The headings of [`Self::cells`].
-    pub const COLUMNS: [&str; 6] =
-        ["gateway", "state", "requests/min", "failed/min", "received/min", "sent/min"];
+    pub const COLUMNS: [&str; 7] =
+        ["gateway", "state", "requests/min", "failed/min", "throttled/min", "received/min", "sent/min"];
 
     /// Returns the gateway's row in a table. `bytes` formats a size.
-    pub fn cells(&self, bytes: fn(u64) -> String) -> [String; 6] {
+    pub fn cells(&self, bytes: fn(u64) -> String) -> [String; 7] {
         let figures = self.last_minute.map(|last| {
             [
                 last.requests.to_string(),
                 last.failed.to_string(),
+                last.throttled.to_string(),
                 bytes(last.received_bytes),
                 bytes(last.sent_bytes),
             ]
         });
-        let [requests, failed, received, sent] = figures.unwrap_or_else(|| ["-"; 4].map(String::from));
+        let [requests, failed, throttled, received, sent] =
+            figures.unwrap_or_else(|| ["-"; 5].map(String::from));
         [
             self.name.to_string(),
             if self.is_down { "down" } else { "up" }.into(),
             requests,
             failed,
+            throttled,
             received,
             sent,
         ]

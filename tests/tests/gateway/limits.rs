@@ -114,11 +114,15 @@ fn stalled_uploads_hold_only_what_they_sent_and_are_logged_when_they_end() {
     });
     let status = |from| s3.anonymous().send("GET /blocks/fast", &[("x-forwarded-for", from)], b"").status;
     wait_until("an address exceeds its rate", LONG, || {
-        [status("192.0.2.1"), status("192.0.2.1")].contains(&503)
+        std::thread::scope(|scope| {
+            [(); 8].map(|()| scope.spawn(|| status("192.0.2.1"))).map(|call| call.join().unwrap())
+        })
+        .contains(&503)
     });
-    assert_eq!(status("192.0.2.2"), 403);
+    assert_eq!(["192.0.2.2"; 4].map(status), [403; 4], "consecutive requests are only delayed");
     wait_until("the status shows the traffic", LONG, || {
-        cluster.json(&["status"])["gateways"][0]["last_minute"]["received_bytes"].as_u64() > Some(5 << 20)
+        let traffic = &cluster.json(&["status"])["gateways"][0]["last_minute"];
+        traffic["received_bytes"].as_u64() > Some(5 << 20) && traffic["throttled"] != 0
     });
     wait_until("all memory is returned", LONG, || used() == 0);
 }

@@ -74,6 +74,7 @@ fn anyone_downloads_a_public_prefix_without_listing_also_from_parity() {
         admin.call("GET /blocks").all("StorageClass")[1..] == ["STANDARD_IA"; 12]
     });
     cluster.run(&["bucket", "rights", "set", "blocks", "--anyone", "--prefix", "public/", "read"]);
+    assert!(cluster.run(&["bucket", "ls"]).contains("partly"));
     let cors = "<CORSConfiguration><CORSRule><AllowedOrigin>https://*.example</AllowedOrigin>\
                 <AllowedMethod>GET</AllowedMethod></CORSRule></CORSConfiguration>";
     admin.send("PUT /blocks?cors", &[], cors.as_bytes()).is(200);

@@ -226,7 +226,7 @@ pub(crate) async fn upload(call: &Call, head: &Parts, body: Body) -> S3Result<Re
     let mut form = multer::Multipart::new(bounded, boundary);
     // The caller is anonymous until the fields have arrived.
     let (mut fields, mut file) = {
-        let (caller, _running) = call.gateway.callers.admit(None, call.origin.address)?;
+        let (caller, _running) = call.gateway.callers.admit(None, call.origin.address).await?;
         let _lease = caller.memory.take(MAX_FIELD_BYTES + READ_AHEAD_BYTES, crate::memory::WAIT).await?;
         let reading = tokio::time::timeout(FIELDS_TIMEOUT, read_fields(&mut form));
         reading.await.map_err(|_| s3_error!(RequestTimeout, "the fields of the form arrive too slowly"))??

@@ -72,18 +72,16 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// The position of a deleted version `null` stays, so that a listing can continue after it. This removes it once the name
-    /// is gone, or its current object has that id.
+    /// The position of the version `null` stays when that is deleted or becomes current again, so that a listing can continue.
+    /// This removes the position once the name is gone.
     pub(crate) fn forget_null_entry(
         &mut self,
         bucket: &BucketName,
         name: &ObjectName,
     ) -> Result<(), StoreError> {
         let key = keys::null_entry(bucket, name);
-        let is_current_null =
-            |latest| matches!(latest, Located::Version(version) if version.labels.id == VersionId::Null);
         if self.txn.get::<u64>(&key)?.is_some()
-            && self.txn.locate(&VersionRef::latest(bucket, name))?.is_none_or(is_current_null)
+            && self.txn.locate(&VersionRef::latest(bucket, name))?.is_none()
         {
             self.txn.remove(key);
         }
@@ -147,7 +145,10 @@ impl Context<'_> {
         let (_, id) = self.begin_version(bucket, name)?;
         let labels = Labels { id, lock: ObjectLock { retention, legal_hold: false }, ..Labels::default() };
         self.txn.set(keys::labels(&keys::object(bucket, name)), &labels)?;
-        Ok(self.forget_null_entry(bucket, name)?)
+        if id == VersionId::Null {
+            self.txn.remove(keys::null_entry(bucket, name));
+        }
+        Ok(())
     }
 
     pub(crate) fn add_marker(

@@ -185,16 +185,15 @@ fn promoted(
     number: u64,
 ) -> Result<Option<ObjectRecord>, StoreError> {
     let is_listed = name.as_str().starts_with(&listing.prefix) && common(listing, name).is_none();
-    let Some(last) = listing.after_version.filter(|_| is_listed) else { return Ok(None) };
+    if listing.after_version.is_none() || !is_listed {
+        return Ok(None);
+    }
     let key = keys::object(&listing.bucket, name);
-    let follows = match txn.labels(&key)?.id {
-        VersionId::Number(current) => current < number,
-        VersionId::Null => {
-            last != VersionId::Null
-                && txn.history(&listing.bucket, name, 1)?.iter().all(|newest| newest.number < number)
-        }
+    let position = match txn.labels(&key)?.id {
+        VersionId::Number(current) => Some(current),
+        VersionId::Null => txn.get(&keys::null_entry(&listing.bucket, name))?,
     };
-    if follows { txn.get(&key) } else { Ok(None) }
+    if position.is_some_and(|current| current < number) { txn.get(&key) } else { Ok(None) }
 }
 
 fn entry(

@@ -98,8 +98,6 @@ impl Machine {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(150))]
-
     #[test]
     fn any_history_lists_as_on_s3_and_can_be_deleted_page_by_page(
         steps in prop::collection::vec((0..10, 0..3usize, 0..3u64), 1..40),
@@ -107,6 +105,11 @@ proptest! {
     ) {
         run_history(&steps, limit);
     }
+}
+
+#[test]
+fn a_new_null_version_is_listed_once_while_older_versions_are_deleted() {
+    run_history(&[(7, 0, 1), (0, 0, 0), (0, 0, 0), (0, 0, 0), (7, 0, 0), (0, 0, 0)], 1);
 }
 
 fn run_history(steps: &[(i32, usize, u64)], limit: u32) {

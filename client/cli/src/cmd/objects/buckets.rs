@@ -1,12 +1,14 @@
 //! `wmall pool` and `wmall bucket`.
 
 use clap::Subcommand;
+use futures_util::future::OptionFuture;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use wmall_client::{Client, ClientError};
 use wmall_proto::pool::{Bucket, BucketChange, BucketRules};
 use wmall_proto::sharing::Setting;
 use wmall_proto::versions::Versioning;
 use wmall_proto::{BucketName, ErrorCode, PoolName, Scheme};
+use wmall_transport::Identity;
 
 use super::lifecycle::{self, LifecycleCommand, MoveArgs};
 use super::rights::{self, RightsCommand};
@@ -242,7 +244,10 @@ pub(crate) async fn bucket(context: &Context, command: BucketCommand) -> Result<
 
 async fn show(context: &Context, store: &Client, buckets: Vec<Bucket>) -> Result<(), Failure> {
     let topology = store.current_topology().await?;
-    let buckets = with_settings(store, buckets).await?;
+    // Asking for rights without permission would leave a denial in the audit log.
+    let is_operator = Identity::load(&context.client_config()?.identity_dir)
+        .is_ok_and(|identity| identity.peer().role == wmall_proto::Role::Admin);
+    let buckets = with_settings(store, buckets, is_operator).await?;
     store.close().await;
     let pool = |b: &Bucket| {
         topology.pools.get(&b.pool).map_or_else(|| b.pool.0.to_string(), |t| t.pool.name.to_string())
@@ -261,7 +266,7 @@ async fn show(context: &Context, store: &Client, buckets: Vec<Bucket>) -> Result
                 "public",
                 "versioning",
             ],
-            buckets.iter().map(|ShownBucket { bucket: b, public, versioning }| {
+            buckets.iter().map(|ShownBucket { bucket: b, public, partly_public, versioning }| {
                 let of = |used: String, quota: Option<String>| match quota {
                     Some(quota) => format!("{used} of {quota}"),
                     None => used,
@@ -270,7 +275,12 @@ async fn show(context: &Context, store: &Client, buckets: Vec<Bucket>) -> Result
                 let size = of(bytes(b.bytes), b.rules.max_bytes.map(bytes));
                 let (retain, undelete) = (span(b.rules.retention_ms), span(b.rules.undelete_ms));
                 let trash = format!("{} ({})", b.trash, bytes(b.trash_bytes));
-                let public = if *public { "yes" } else { "no" }.into();
+                let public = match (public, partly_public) {
+                    (true, _) => "yes",
+                    (_, Some(true)) => "partly",
+                    _ => "no",
+                }
+                .into();
                 vec![
                     b.name.to_string(),
                     pool(b),
@@ -295,11 +305,17 @@ pub(crate) struct ShownBucket {
     bucket: Bucket,
     /// Whether anonymous callers of a gateway may read and list the bucket.
     public: bool,
+    /// Whether rights let anonymous callers use some of its names. Null unless the caller is an operator.
+    partly_public: Option<bool>,
     /// Whether the bucket keeps and locks versions.
     versioning: Versioning,
 }
 
-async fn with_settings(store: &Client, buckets: Vec<Bucket>) -> Result<Vec<ShownBucket>, ClientError> {
+async fn with_settings(
+    store: &Client,
+    buckets: Vec<Bucket>,
+    with_rights: bool,
+) -> Result<Vec<ShownBucket>, ClientError> {
     const CONCURRENT: usize = 16;
     let may_be_public = store.supports_gateways().await?;
     let show = |bucket: Bucket| async move {
@@ -312,7 +328,15 @@ async fn with_settings(store: &Client, buckets: Vec<Bucket>) -> Result<Vec<Shown
             Err(error) if error.code() == ErrorCode::NotFound => Versioning::Off,
             result => result?,
         };
-        Ok(ShownBucket { bucket, public, versioning })
+        let partly_public =
+            match OptionFuture::from(with_rights.then(|| store.sharing(bucket.name.clone()))).await {
+                Some(Err(error)) if error.code() == ErrorCode::NotFound => None,
+                result => result.transpose()?.map(|sharing| {
+                    !sharing.block.unwrap_or_default().ignores_rights
+                        && sharing.rights.iter().any(|right| right.user.is_none())
+                }),
+            };
+        Ok(ShownBucket { bucket, public, partly_public, versioning })
     };
     stream::iter(buckets).map(show).buffered(CONCURRENT).try_collect().await
 }

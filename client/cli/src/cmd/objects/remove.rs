@@ -20,7 +20,7 @@ pub(crate) struct RmArgs {
     /// Remove every object under the prefix.
     #[arg(long, short, conflicts_with = "if_match")]
     recursive: bool,
-    /// With -r, list what would be removed, and change nothing.
+    /// With -r, list what would be removed unless it is locked, and change nothing.
     #[arg(long, requires = "recursive")]
     dry_run: bool,
     /// With -r and --purge or --removed, do not ask for confirmation.

@@ -7,7 +7,7 @@ use wmall_proto::sharing::{Permission, Right, Setting};
 use wmall_proto::{BucketName, NodeName};
 
 use crate::cmd::context::Context;
-use crate::exit::Outcome;
+use crate::exit::{Failure, Outcome};
 use crate::output::table;
 
 #[derive(Debug, Args)]
@@ -56,7 +56,11 @@ fn permission_parser() -> impl TypedValueParser<Value = Permission> {
 fn row(right: &Right) -> Vec<String> {
     vec![
         right.user.as_ref().map_or("(anyone)".into(), NodeName::to_string),
-        format!("{}{}", right.prefix, if right.is_exact { "" } else { "…" }),
+        match (right.is_exact, right.prefix.as_str()) {
+            (true, "") => "(a listing of all names)".into(),
+            (true, name) => name.into(),
+            (false, prefix) => format!("{prefix}…"),
+        },
         Vec::from_iter(right.permissions.iter().map(|permission| permission.as_str())).join(" "),
     ]
 }
@@ -77,6 +81,9 @@ pub(super) async fn run(context: &Context, store: &Client, command: RightsComman
         is_exact: args.exact,
         permissions: permissions.into_iter().collect(),
     };
+    if right.prefix.ends_with('*') && !right.is_exact && !right.permissions.is_empty() {
+        return Err(Failure::usage("a prefix has no wildcards").hint("omit the final `*`"));
+    }
     store.configure(args.name.clone(), Setting::Right(right)).await?;
     context.confirm(format!("changed the rights of bucket {}", args.name));
     Ok(())
