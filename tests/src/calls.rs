@@ -103,14 +103,11 @@ pub fn one_of_each(now_ms: u64) -> Vec<Request> {
         MetadataRequest::Resolve(vec![("none".parse().unwrap(), "n".parse().unwrap())]),
         MetadataRequest::ActFor { key: None, request: vec![] },
         MetadataRequest::LookUpKey(KeyId([1; 9])),
-        MetadataRequest::StoreVersion {
+        MetadataRequest::Store {
             request,
             commit: commit.clone(),
             annotation: (Purpose::Object, Attributes::default()),
-            properties: Box::default(),
         },
-        MetadataRequest::ReportTraffic(Default::default()),
-        MetadataRequest::Store { request, commit, annotation: (Purpose::Object, Attributes::default()) },
         MetadataRequest::GatewayBeat(None),
         MetadataRequest::Gateways,
         MetadataRequest::GrantKey { linearizable: false },
@@ -141,7 +138,18 @@ pub fn one_of_each(now_ms: u64) -> Vec<Request> {
     ];
     let mut all = Vec::from(metadata.map(Request::from));
     all.extend(data.map(Request::from));
-    all.extend([MetadataRequest::Network, MetadataRequest::Probe(vec![])].map(Request::from));
+    let level_7 = [
+        MetadataRequest::Network,
+        MetadataRequest::Probe(vec![]),
+        MetadataRequest::StoreVersion {
+            request,
+            commit,
+            annotation: (Purpose::Object, Attributes::default()),
+            properties: Box::default(),
+        },
+        MetadataRequest::ReportTraffic(Default::default()),
+    ];
+    all.extend(level_7.map(Request::from));
     let kinds: Vec<CallKind> = all.iter().map(Request::kind).collect();
     assert_eq!(kinds, CallKind::EVERY, "one of each");
     all
