@@ -3,7 +3,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help demo build one compat rustdoc docs record-chains check-rust check-scripts test test-all test-real test-deploy s3-conformance quick check fix audit bench bench-chain soak vectors fuzz dist tools test-tools sdk-tools deploy-tools peers codecs
+.PHONY: help app demo build one compat rustdoc docs record-chains check-rust check-scripts test test-all test-real test-deploy s3-conformance quick check fix audit bench bench-chain soak vectors fuzz dist tools test-tools sdk-tools deploy-tools peers codecs
 
 # TLS seeds its random numbers from the operating system. The library's default, CPU jitter, costs every process 70 ms.
 export AWS_LC_SYS_NO_JITTER_ENTROPY := 1
@@ -103,8 +103,11 @@ check-rust:
 
 check-scripts: sdk-tools
 	$(TOOLS)/python/bin/ruff check --no-cache tests/s3 tests/sdk tests/retail tests/compat tests/releases client/python
-	cd client/python && $(TOOLS)/python/bin/mypy --cache-dir $(TOOLS)/mypy src ../../tests/compat
+	cd client/python && $(TOOLS)/python/bin/mypy --cache-dir $(TOOLS)/mypy src examples ../../tests/compat
 	client/js/node_modules/.bin/tsc --noEmit -p client/js
+	client/js/node_modules/.bin/tsc -p client/js/app
+	client/js/app/build.sh target/app
+	@for file in target/app/*; do cmp -s $$file client/explorer/assets/app/$${file##*/} || { echo "$${file##*/} is out of date; run \`make app\`" >&2; exit 1; }; done
 	client/js/node_modules/.bin/eslint -c client/js/eslint.config.js client/js tests/sdk tests/compat tests/releases tests/browser/*.mjs
 
 rustdoc: # Check the code without the features for tests. Rustdoc reuses that work, checks its links, and writes JSON.
@@ -137,6 +140,9 @@ fix: ## Apply automatic lint and formatting fixes
 codecs: ## Generate the codecs of the Python and TypeScript SDKs from the Rust types
 	./tests/cargo.sh build --workspace --bin wmall-codegen
 	target/ci/wmall-codegen
+
+app: sdk-tools ## Bundle the phone wallet and the till screen into the explorer's assets
+	client/js/app/build.sh client/explorer/assets/app
 
 audit: ## Check the licences, sources and bans of all dependencies
 	@command -v cargo-deny >/dev/null || test -x $(TOOLS)/bin/cargo-deny \

@@ -12,8 +12,11 @@ const [{ chromium }, { source: axe }] = [require("playwright-core"), require("ax
 
 export const [program, net] = process.argv.slice(2);
 export const explorer = readFileSync(`${net}/explorer.url`, "utf8").trim();
-export const browser = await chromium.launch({ executablePath: "/usr/bin/chromium", args: ["--no-sandbox"] });
-const [config, problems, inspected] = [["--config", `${net}/client.toml`], [], new Set()];
+export const browser = await chromium.launch({ executablePath: "/usr/bin/chromium", args: ["--no-sandbox", `--host-resolver-rules=MAP localhost ${new URL(explorer).hostname}`] });
+export const problems = [];
+const config = ["--config", `${net}/client.toml`];
+const inspected = new Set();
+export { axe };
 const DESKTOP = { width: 1100, height: 800 };
 
 export const wmall = (...args) => execFileSync(program, [...config, ...args], { encoding: "utf8", stdio: "pipe" }).trim();
@@ -22,10 +25,10 @@ export const addressOf = (name) => wmall("chain", "key", "show", keyOf(name)).ma
 
 /** One person's browser, at the explorer or at a wallet. */
 export class User {
-  static async at(url) {
+  static async at(url, locale = "en-GB") {
     const user = new User();
     user.origin = new URL(url).origin;
-    user.page = await (await browser.newContext({ viewport: DESKTOP })).newPage();
+    user.page = await (await browser.newContext({ viewport: DESKTOP, locale, timezoneId: "Asia/Shanghai" })).newPage();
     user.page.setDefaultTimeout(90_000);
     // Chromium logs the status of an error page, which the tests request on purpose.
     const isExpected = (message) => message.location().url === user.page.url() && /status of 4/.test(message.text());
@@ -36,14 +39,18 @@ export class User {
     return user;
   }
 
-  static async withWallet(...options) {
+  static withWallet(...options) {
+    return User.withWalletIn("en-GB", ...options);
+  }
+
+  static async withWalletIn(locale, ...options) {
     // A party of the devnet uses its own token.
     const party = /accounts\/(merchant-\d|arbiter|operator)\.key/.exec(options.join(" "))?.[1];
     const own = party ? ["--config", `${net}/parties/${party}/client.toml`] : config;
     const wallet = spawn(program, [...own, "wallet", "open", ...options], { stdio: ["ignore", "pipe", "ignore"] });
     process.on("exit", () => wallet.kill());
     const [link] = await once(createInterface(wallet.stdout), "line");
-    return Object.assign(await User.at(link), { link });
+    return Object.assign(await User.at(link, locale), { link });
   }
 
   /** Signs in at the explorer. `sign` returns the response to a challenge. */

@@ -57,12 +57,12 @@ export async function shopInTheMall(alice, shop, markup) {
   await shop.open(`${order}/address`);
   await shop.sees("is deleted");
   await step(alice, "shipped", "Confirm receipt", {}, "the receipt of order 1");
-  await step(alice, "received", "Return goods", { goods: "MUG = 1", reason: markup }, "Return 1 × MUG");
+  await step(alice, "received", "Return goods", { line_0: "MUG = 1", reason: markup }, "Return 1 × MUG");
   await step(shop, "returning", "Refund return", {}, "2.50 POINT");
   await step(alice, "received", "Release payment", {}, "5.00 POINT");
   await step(alice, "closed", "Rate product", { stars: "4" }, "Give 4 of 5 stars");
   await alice.open(order);
-  await alice.sees("Refunded2.50 POINT", "10 TEA", markup);
+  await alice.sees("Refunded2.50 POINT", "10 TEA", `Mug ${markup}`);
   await alice.inspect("order");
 
   await shop.awaits(`${home}/sales?by=both`, "Proceeds4.65 POINT");

@@ -1,10 +1,8 @@
 // Tests the installed npm package against the shared vectors and a devnet. tests/tests/chain/sdk.rs runs it.
 import assert from "node:assert/strict";
-import crypto from "node:crypto";
 import { once } from "node:events";
 import { chmodSync, readFileSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
-import { syncBuiltinESMExports } from "node:module";
 import { json } from "node:stream/consumers";
 import { test } from "node:test";
 import { Client, Key, encodeAction, encodeTransaction, parseAccount, parseAmount, showAmount } from "wmall";
@@ -74,7 +72,8 @@ test("a signed transaction matches Rust", () => {
   const unsigned = { ...head, valid_until_ms: 1_800_000_000_000n, fee_payer: sponsor.address, signatures: 2, body };
   const [secret, transaction] = [key.memberSecret(), show(encodeTransaction(unsigned, [key, sponsor]))];
   const [fingerprint, member] = [show(secret.fingerprint, "hex"), show(secret.member("17850"), "hex")];
-  assert.deepEqual({ address: key.address, fingerprint, member, transaction }, first);
+  const members = first.members.map(([number]) => [number, show(secret.member(number), "hex")]);
+  assert.deepEqual({ address: key.address, fingerprint, member, members, transaction }, first);
 });
 
 test("bad input is rejected", () => {
@@ -129,12 +128,10 @@ test("payments, history and errors", async () => {
 
 test("equal payments in one lane each count once", async (t) => {
   const { alice, bob } = await customers();
-  const { mock } = t.mock.method(crypto, "randomInt", () => 3);
-  syncBuiltinESMExports();
+  const { mock } = t.mock.method(globalThis.crypto, "getRandomValues", (bytes) => bytes.fill(3));
   const paid = await Promise.all([1, 2, 3].map(() => chain.transfer(alice, bob, "TEA", 1n)));
   assert.ok(mock.callCount() > 3, "no payment was signed again");
   mock.restore();
-  syncBuiltinESMExports();
   assert.deepEqual([new Set(paid.map(({ id }) => id)).size, await chain.balance(bob, "TEA")], [3, 3n]);
 });
 

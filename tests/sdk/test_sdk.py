@@ -87,6 +87,7 @@ class Offline(Case):
         unsigned["body"] = encode_action({"payments": {"transfer": transfer}})
         secret = key.member_secret()
         ours = {"address": key.address, "fingerprint": secret.fingerprint.hex(), "member": secret.member("17850").hex()}
+        ours["members"] = [[number, secret.member(number).hex()] for number, _ in FIRST["members"]]
         self.assertEqual(ours | {"transaction": text(encode_transaction(unsigned, [key, sponsor]))}, FIRST)
 
     def test_expiry_times_are_distinct_and_unrelated(self):

@@ -18,15 +18,15 @@ pub use activity::{ActivityEntry, ActivityFilter, ActivityView, ChangeView, Dire
 pub use amount::{parse_amount, show_amount};
 pub use decoded::{DecodedEvent, DecodedReceipt, DecodedTransaction, DecodedView};
 pub use genesis_files::GenesisFiles;
-pub use member_secret::MemberSecret;
+pub use member_secret::{MemberSecret, normalise_id};
 pub use openrpc::openrpc;
 pub use rpc::ChainApiClient;
 #[cfg(feature = "server")]
 pub use rpc::ChainApiServer;
 pub use views::{
-    AccountView, BlockView, EntryView, EstimateView, HistoryView, HoldingView, LookupView,
-    ModuleParameterView, PlaceView, PreviewView, ProofView, RefusalCode, ReportView, SimulationView, Stage,
-    Subject, Submitted, TransactionState, TransactionView, ValidatorsView,
+    AccountView, BlockView, EntryView, EstimateView, HistoryView, HolderView, HoldersView, HoldingView,
+    LookupView, ModuleParameterView, PlaceView, PreviewView, ProofView, RefusalCode, ReportView,
+    SimulationView, Stage, Subject, Submitted, TransactionState, TransactionView, ValidatorsView,
 };
 pub use wmall_chain_base::{
     AddressSecret, ApiCode, ArchiveEntry, ArchiveRuleEntry, ArchiveView, AssetEntry, BacklogView,

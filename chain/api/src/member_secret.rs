@@ -34,8 +34,13 @@ impl MemberSecret {
         blake3::derive_key("wmall 2026 member fingerprint v1", &self.0)
     }
 
-    /// Returns what the chain sees of a member number.
+    /// Returns what the chain sees of a member number, after [`normalise_id`].
     pub fn member(&self, number: &str) -> MemberId {
+        self.exact_member(normalise_id(number))
+    }
+
+    /// Like [`Self::member`], for the text as it is.
+    pub fn exact_member(&self, number: &str) -> MemberId {
         MemberId(
             blake3::keyed_hash(&self.0, number.as_bytes())
                 .as_bytes()
@@ -44,4 +49,15 @@ impl MemberSecret {
                 .unwrap_or_default(),
         )
     }
+}
+
+/// Removes what spreadsheets add to a member number or a reference: `1001.0`, `'1001` and `="1001"` are all `1001`.
+pub fn normalise_id(text: &str) -> &str {
+    let text = text.trim();
+    let text = text.strip_prefix("=\"").and_then(|rest| rest.strip_suffix('"')).unwrap_or(text);
+    let text = text.strip_prefix('\'').unwrap_or(text).trim();
+    let is_whole = |(whole, zeros): &(&str, &str)| {
+        !whole.is_empty() && whole.bytes().all(|byte| byte.is_ascii_digit()) && ["0", "00"].contains(zeros)
+    };
+    text.split_once(['.', ',']).filter(is_whole).map_or(text, |(whole, _)| whole)
 }

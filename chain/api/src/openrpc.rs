@@ -142,6 +142,14 @@ fn add_state_methods(all: &mut Document, id: &Parameter) {
     );
     let summary = "Runs a module's query on the latest state, without a proof. `x-modules` has the schemas.";
     all.method::<Value>("query", &[&module, &query], &[OutOfBounds], summary);
+    let asset = all.parameter::<u32>("asset", 0);
+    let after = all.parameter::<Option<Hex>>("after", Value::Null);
+    all.method::<crate::views::HoldersView>(
+        "holders",
+        &[&asset, &after],
+        &[],
+        "Returns up to 1,000 holders of an asset.",
+    );
     all.method::<ValidatorsView>("validators", &[], &[], "Returns the validator set of the current epoch.");
     all.method::<Vec<wmall_chain_base::LinkView>>(
         "links",

@@ -10,9 +10,9 @@ use wmall_chain_base::{Bytes, Hex, ParametersView, StatusView};
 use crate::activity::{ActivityFilter, ActivityView, Feed};
 use crate::decoded::DecodedView;
 use crate::views::{
-    AccountView, BlockView, EntryView, EstimateView, HistoryView, LookupView, ModuleParameterView, PlaceView,
-    PreviewView, ProofView, ReportView, SimulationView, Stage, Subject, Submitted, TransactionView,
-    ValidatorsView,
+    AccountView, BlockView, EntryView, EstimateView, HistoryView, HoldersView, LookupView,
+    ModuleParameterView, PlaceView, PreviewView, ProofView, ReportView, SimulationView, Stage, Subject,
+    Submitted, TransactionView, ValidatorsView,
 };
 
 /// The default response of methods that were added after the trait was first released.
@@ -174,6 +174,13 @@ pub trait ChainApi {
     #[method(name = "activity")]
     async fn activity(&self, of: Feed, filter: ActivityFilter, limit: u32) -> RpcResult<ActivityView> {
         Err(unsupported((of, filter, limit)))
+    }
+
+    /// Returns up to 1,000 holders of an asset, among the accounts that have received it in an indexed block. Requires
+    /// an auditor's token.
+    #[method(name = "holders")]
+    async fn holders(&self, asset: u32, after: Option<Hex>) -> RpcResult<HoldersView> {
+        Err(unsupported((asset, after)))
     }
 
     /// Returns the encoded `wmall_ledger::Genesis`, whose hash is the chain id.

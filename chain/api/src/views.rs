@@ -325,3 +325,22 @@ pub struct HistoryView {
     /// The position to pass as `from` to get the next page, which may still be empty.
     pub next: PlaceView,
 }
+
+/// An account's balance of one asset.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct HolderView {
+    /// Id of the account.
+    pub account: Hex,
+    /// Its units after the last executed block.
+    #[serde(with = "Decimal")]
+    pub balance: u64,
+}
+
+/// One page of an asset's holders.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct HoldersView {
+    /// The holders, by id. A page can be empty although more follow.
+    pub holders: Vec<HolderView>,
+    /// The value of `after` for the next page. Null on the last page.
+    pub next: Option<Hex>,
+}

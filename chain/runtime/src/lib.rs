@@ -36,7 +36,7 @@ pub use framework::views::{
 pub use modules::accounts::{account_name, is_audited};
 pub use modules::core::{assets, council, duties, issuers, keys, members, payments, records, recovery};
 pub use modules::equity::{equity, gov, market, rewards, wmall};
-pub use modules::loyalty::{exchange, point, points, reserve, settlement};
+pub use modules::loyalty::{bills, exchange, point, points, reserve, settlement};
 pub use modules::mall;
 pub use modules::privacy::{channels, credentials, private, shielded};
 pub use statement::{BadStatement, Change, Served, Statement};

@@ -13,7 +13,9 @@ use tokio::sync::watch;
 use wmall_archive::StoredBlock;
 use wmall_chain_api::{Feed, PlaceView, Subject};
 use wmall_kv::{Changes, Store, StoreError};
-use wmall_ledger::{AccountId, StateError, Transaction, TransactionId, decode, encode, read_batch};
+use wmall_ledger::{
+    AccountId, AssetId, LedgerEvent, StateError, Transaction, TransactionId, decode, encode, read_batch,
+};
 use wmall_rbft::Sequence;
 use wmall_runtime::view::{Buffered, LsmStore, OnDisk};
 
@@ -37,6 +39,8 @@ const ACCOUNTS: u8 = b'A';
 const TOPICS: u8 = b'r';
 const SCHEDULED: u8 = b's';
 const BLOCKS: &[u8] = b"C";
+/// The prefix of the accounts that have received an asset. These entries outlast their blocks.
+const RECIPIENTS: u8 = b'H';
 /// The account prefix and range key of format 2, which indexed accounts by their whole id. A release that
 /// finds no range under its own key rebuilds the index.
 const LEGACY_ACCOUNTS: u8 = b'a';
@@ -108,6 +112,17 @@ pub(crate) fn transactions(block: &StoredBlock) -> Result<Vec<Transaction>, Stat
 /// A key with its value.
 type Entry = (Vec<u8>, Vec<u8>);
 
+fn recipients_key(asset: AssetId, account: &[u8]) -> Vec<u8> {
+    [&[RECIPIENTS][..], &asset.0.to_be_bytes(), account].concat()
+}
+
+fn recipient_entry(event: LedgerEvent) -> Option<Entry> {
+    let (LedgerEvent::Transfer { asset, to, .. } | LedgerEvent::Issue { asset, to, .. }) = event else {
+        return None;
+    };
+    Some((recipients_key(asset, &to.0), Vec::new()))
+}
+
 /// Returns the index entries for a block.
 fn entries(block: &StoredBlock) -> Result<Vec<Entry>, StateError> {
     let (height, mut all) = (block.header.sequence.0, Vec::new());
@@ -122,6 +137,7 @@ fn entries(block: &StoredBlock) -> Result<Vec<Entry>, StateError> {
         let mut accounts = named.unwrap_or_default();
         accounts.extend(receipt.ledger_events().flat_map(|event| event.accounts()));
         all.extend(feeds::entries(receipt, accounts.iter(), rank));
+        all.extend(receipt.ledger_events().filter_map(recipient_entry));
         let accounts = accounts.into_iter().map(|account| subject(account.into()));
         let topics = wmall_chain_runtime::topics(receipt).cloned().map(Subject::Topic);
         let at = PlaceView { height, index };
@@ -216,7 +232,8 @@ impl Index {
             for (block, _) in
                 leaving.iter().zip(expected).take_while(|(b, height)| b.header.sequence.0 == *height)
             {
-                changes.extend(entries(block)?.into_iter().map(|(key, _)| (key, None)));
+                let keys = entries(block)?.into_iter().map(|(key, _)| key);
+                changes.extend(keys.filter(|key| !key.starts_with(&[RECIPIENTS])).map(|key| (key, None)));
                 first = block.header.sequence.0 + 1;
             }
         }
@@ -303,6 +320,19 @@ impl Index {
             _ => behind,
         };
         Ok((places, next))
+    }
+
+    /// Returns up to `max` accounts that have received an asset, in the order of their ids.
+    pub(super) fn recipients(
+        &self,
+        asset: AssetId,
+        after: Option<AccountId>,
+        max: usize,
+    ) -> Result<Vec<AccountId>, StateError> {
+        let after = after.map(|account| recipients_key(asset, &account.0));
+        let found =
+            self.store.scan(&recipients_key(asset, &[]), after.as_deref(), max).map_err(|e| failed(&e))?;
+        Ok(found.iter().filter_map(|(key, _)| Some(AccountId(*key.last_chunk()?))).collect())
     }
 
     /// Iterates over the entries of a feed that precede `before`, newest first.

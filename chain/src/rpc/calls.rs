@@ -9,11 +9,11 @@ use jsonrpsee::{Extensions, PendingSubscriptionSink};
 use serde_json::{Value, json};
 use wmall_chain_api::{
     AccountView, ActivityFilter, ActivityView, ApiCode, BacklogView, BlockView, Bytes, ChainApiServer,
-    DecodedView, EstimateView, Feed, Hex, HistoryView, LinkView, LookupView, ModuleParameterView,
-    ParametersView, PlaceView, PreviewView, ProofView, ReportView, SeatView, SimulationView, Stage,
-    StatusView, Subject, Submitted, TransactionState, TransactionView, ValidatorsView,
+    DecodedView, EstimateView, Feed, Hex, HistoryView, HoldersView, LinkView, LookupView,
+    ModuleParameterView, ParametersView, PlaceView, PreviewView, ProofView, ReportView, SeatView,
+    SimulationView, Stage, StatusView, Subject, Submitted, TransactionState, TransactionView, ValidatorsView,
 };
-use wmall_chain_runtime::{Modules, QueryError};
+use wmall_chain_runtime::{Modules, QueryError, mall};
 use wmall_ledger::{AccountId, AssetId, Reader, Runtime, TransactionId, account_key, encode, holding_key};
 use wmall_proto::status::ProcessReport;
 use wmall_rbft::Epoch;
@@ -24,6 +24,7 @@ use crate::index::ReceiptPosition;
 use crate::mempool::Source;
 use crate::storage::state::LedgerState;
 
+const SEARCH_WAIT: Duration = Duration::from_secs(10);
 const MAX_WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 fn check_operator(asked: &Extensions) -> RpcResult<()> {
@@ -241,6 +242,16 @@ impl ChainApiServer for Api {
 
     async fn query(&self, module: String, query: Value) -> RpcResult<Value> {
         self.check_state().map_err(unreadable)?;
+        if module == "mall"
+            && let Ok(mall::Query::Search(search)) = serde::Deserialize::deserialize(&query)
+        {
+            let busy = |_| error(ApiCode::Unavailable, "too many searches are waiting; try again");
+            let mut index =
+                tokio::time::timeout(SEARCH_WAIT, self.products.clone().lock_owned()).await.map_err(busy)?;
+            let find =
+                move |this: Self| Ok(json!(index.search(&this.node.ledger, &search).map_err(unreadable)?));
+            return self.run_blocking(find).await;
+        }
         self.run_blocking(move |this| {
             wmall_chain_runtime::query(&module, query, &*this.node.ledger.state()).map_err(|why| match why {
                 QueryError::Invalid(_) => error(ApiCode::OutOfBounds, why.to_string()),
@@ -327,6 +338,14 @@ impl ChainApiServer for Api {
         self.check_state().map_err(unreadable)?;
         let max = (limit as usize).clamp(1, MAX_PER_CALL);
         self.index()?.activity(&self.node.reader, (of, filter), max).await.map_err(unreadable)
+    }
+
+    async fn holders(&self, asset: u32, after: Option<Hex>) -> RpcResult<HoldersView> {
+        self.check_state().map_err(unreadable)?;
+        self.run_blocking(move |this| {
+            this.index()?.holders(&this.node.ledger, AssetId(asset), after).map_err(unreadable)
+        })
+        .await
     }
 
     async fn genesis(&self) -> RpcResult<Bytes> {

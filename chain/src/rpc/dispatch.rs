@@ -171,16 +171,23 @@ impl Dispatcher {
         let Some(method) = method.filter(|_| jsonrpc.as_deref() == Some("2.0")) else {
             return Some(failed(id.unwrap_or("null"), ErrorCode::InvalidRequest.into()));
         };
-        if let Err(why) = rejection.map_or_else(|| check_names(&method, params), Err) {
+        let (method, account) =
+            method.split_once('@').map_or((&*method, None), |(name, account)| (name, Some(account)));
+        if let Err(why) = rejection.map_or_else(|| check_names(method, params), Err) {
             return Some(failed(id?, why));
         }
-        let call = self.call(
-            &method,
-            Params::new(params.map(RawValue::get)),
-            caller.clone(),
-            stream.filter(|_| id.is_some()),
-        );
-        Some(match self.pace.run(&method, call).await {
+        let call = async {
+            let mut caller = caller.clone();
+            if let Some(account) = account {
+                match super::restricted::on_behalf(&caller, account).await {
+                    Ok(methods) => caller.insert(methods),
+                    Err(why) => return MethodResponse::error(Id::Null, why),
+                };
+            }
+            self.call(method, Params::new(params.map(RawValue::get)), caller, stream.filter(|_| id.is_some()))
+                .await
+        };
+        Some(match self.pace.run(method, call).await {
             Ok((response, memory)) => Reply { text: with_id(response.as_json(), id?), _memory: memory },
             Err(why) => failed(id?, error(ApiCode::Unavailable, why)),
         })

@@ -41,7 +41,7 @@ use crate::archive::ArchiveStatus;
 use crate::clock::Clock;
 use crate::config::RawConfig;
 use crate::execution::RecentBlocks;
-use crate::index::{Index, ReceiptPosition, transactions};
+use crate::index::{Index, ProductIndex, ReceiptPosition, transactions};
 use crate::mempool::Mempool;
 use crate::network::Peers;
 use crate::status::ConsensusStatus;
@@ -97,6 +97,7 @@ pub(crate) struct Api {
     telemetry: Arc<OnceLock<Weak<Telemetry>>>,
     /// The unread responses of the connection that this clone serves.
     unread: Option<Arc<unread::Unread>>,
+    products: Arc<tokio::sync::Mutex<ProductIndex>>,
 }
 
 /// A checker that accepts any signature, so that simulation works on unsigned transactions.
@@ -124,6 +125,7 @@ impl Api {
     pub(crate) fn new(config: &RawConfig, key: &KeyFile, handles: RpcHandles) -> Self {
         let support = Support::sign(&handles.ledger.chain, NEWEST_PROTOCOL, (key.public(), &key.signer()));
         let (name, subscribers) = (config.name.to_string(), Share::new_for_client());
+        let products = Arc::new(ProductIndex::new(&handles.ledger.directory).into());
         let (node, stalled_since) = (Arc::new(handles), Arc::default());
         Self {
             name,
@@ -134,6 +136,7 @@ impl Api {
             subscribers,
             telemetry: Arc::default(),
             unread: None,
+            products,
         }
     }
 

@@ -21,7 +21,8 @@ const BURST: u32 = 2_000;
 const CONNECTION_BUDGET_KIB: usize = 32 << 10;
 const GLOBAL_BUDGET_KIB: usize = 256 << 10;
 /// Methods whose responses can be far larger than their requests. Few of them run concurrently.
-const LARGE: [&str; 11] = [
+const LARGE: [&str; 12] = [
+    "chain_holders",
     "chain_activity",
     "chain_genesis",
     "chain_query",

@@ -8,7 +8,7 @@ use jsonrpsee::{Extensions, PendingSubscriptionSink};
 use serde_json::Value;
 use wmall_chain_api::{
     AccountView, ActivityFilter, ActivityView, ApiCode, BlockView, Bytes, ChainApiServer, DecodedView,
-    EntryView, EstimateView, Feed, Hex, HistoryView, LinkView, LookupView, ModuleParameterView,
+    EntryView, EstimateView, Feed, Hex, HistoryView, HoldersView, LinkView, LookupView, ModuleParameterView,
     ParametersView, PlaceView, PreviewView, ProofView, ReportView, SimulationView, Stage, StatusView,
     Subject, Submitted, TokenRole, TransactionView, ValidatorsView,
 };
@@ -16,7 +16,7 @@ use wmall_chain_runtime::members::{MEMBERS, Offices, offices};
 use wmall_chain_runtime::wmall::HANDED_OVER;
 use wmall_chain_runtime::{Audience, Sight, Viewer, audience_of_query, audience_of_supply};
 use wmall_ledger::{
-    AccountId, AssetId, Reader, Receipt, Transaction, TransactionId, council, decode, encode,
+    AccountId, AssetId, LedgerEvent, Reader, Receipt, Transaction, TransactionId, council, decode, encode,
 };
 use wmall_rbft::Sequence;
 
@@ -37,6 +37,18 @@ fn denied() -> ErrorObjectOwned {
 
 fn require(is_allowed: bool) -> RpcResult<()> {
     is_allowed.then_some(()).ok_or_else(denied)
+}
+
+/// Returns the methods for a call `METHOD@ACCOUNT`, by which an auditor's token relays a call with the rights of a staff
+/// token of that account. Without an account, the call has a visitor's rights.
+pub(super) async fn on_behalf(caller: &Extensions, account: &str) -> RpcResult<jsonrpsee::Methods> {
+    let api = caller.get::<Api>().ok_or_else(denied)?.clone();
+    let role = if account.is_empty() {
+        TokenRole::Visitor
+    } else {
+        TokenRole::Staff(account.parse().map_err(rejected)?)
+    };
+    Ok(Restricted::new(api, role).await?.into_rpc().into())
 }
 
 impl Restricted {
@@ -291,11 +303,19 @@ impl ChainApiServer for Restricted {
         require(self.viewer.may_see(self.api.run_blocking(audience).await?))?;
         let mut page = self.api.activity(of, filter, limit).await?;
         for entry in &mut page.entries {
-            if let Some(part) = self.part_of(entry.transaction.as_ref(), Some(&entry.receipt)) {
+            if let Some(mut part) = self.part_of(entry.transaction.as_ref(), Some(&entry.receipt)) {
+                // A merchant sees who has sold its points, also as a part of a payment elsewhere.
+                let mut burns = decode::<Receipt>(&entry.receipt.0).map_err(rejected)?.events;
+                burns.retain(|event| !part.events.contains(event) && matches!(LedgerEvent::of(event), Some(LedgerEvent::Burn { asset, .. }) if of == Feed::Supply(asset.0)));
+                part.events.extend(burns);
                 (entry.transaction, entry.receipt) = (None, Bytes(encode(&part)));
             }
         }
         Ok(page)
+    }
+
+    async fn holders(&self, _: u32, _: Option<Hex>) -> RpcResult<HoldersView> {
+        Err(denied())
     }
 
     async fn genesis(&self) -> RpcResult<Bytes> {

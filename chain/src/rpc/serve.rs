@@ -229,11 +229,13 @@ impl Connection {
             self.unread.set_token(token.clone());
         }
         caller.insert(source);
+        let api = Api { unread: Some(self.unread.clone()), ..self.endpoint.api.clone() };
+        if role == TokenRole::Operator {
+            caller.insert(Operator);
+        }
         match role {
-            TokenRole::Operator => drop(caller.insert(Operator)),
-            TokenRole::Auditor => {}
+            TokenRole::Operator | TokenRole::Auditor => drop(caller.insert(api)),
             role => {
-                let api = Api { unread: Some(self.unread.clone()), ..self.endpoint.api.clone() };
                 let unreadable =
                     |_| (StatusCode::SERVICE_UNAVAILABLE, "this validator cannot read its state");
                 caller

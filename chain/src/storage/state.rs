@@ -4,11 +4,13 @@
 //! for each checkpoint that is not stable yet. The database therefore holds only final state, and can be
 //! rebuilt from the blocks.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::RangeInclusive;
+use std::sync::{Mutex, PoisonError};
 
 use bincode::{Decode, Encode};
 use wmall_archive::Leaf;
+use wmall_chain_runtime::mall::PRODUCTS;
 use wmall_chain_runtime::{Sections, launch};
 use wmall_kv::{Changes, Freeze, Store, StoreError};
 use wmall_ledger::{
@@ -61,6 +63,8 @@ pub(crate) struct LedgerState {
     stable: Option<CertifiedCheckpoint>,
     /// Previous stable checkpoints, for peers that learn of a checkpoint and request it shortly afterwards.
     former: VecDeque<Checkpoint>,
+    /// See [`Self::take_changed_products`].
+    changed_products: Mutex<Option<BTreeSet<u32>>>,
 }
 
 fn unreadable(error: StoreError) -> StateError {
@@ -167,7 +171,16 @@ impl LedgerState {
 
     fn new(store: Box<dyn Freeze>, head: Head, stable: Option<CertifiedCheckpoint>) -> Self {
         let (layers, former) = (VecDeque::new(), VecDeque::new());
-        Self { store, upper: UpperPages::default(), layers, recent: Writes::new(), head, stable, former }
+        Self {
+            store,
+            upper: UpperPages::default(),
+            layers,
+            recent: Writes::new(),
+            head,
+            stable,
+            former,
+            changed_products: Mutex::default(),
+        }
     }
 
     /// Returns the last block applied to the state.
@@ -263,9 +276,15 @@ impl LedgerState {
         drop(new);
         self.store.swap_in().map_err(unreadable)?;
         self.upper = UpperPages::default();
+        self.changed_products = Mutex::default();
         (self.head, self.stable) = (head, Some(certified.clone()));
         (self.recent, self.layers, self.former) = (Writes::new(), VecDeque::new(), VecDeque::new());
         Ok(())
+    }
+
+    /// Returns the ids of the mall's products that have changed since the last call, or `None` if any may have.
+    pub(crate) fn take_changed_products(&self) -> Option<BTreeSet<u32>> {
+        self.changed_products.lock().unwrap_or_else(PoisonError::into_inner).replace(BTreeSet::new())
     }
 
     /// Deletes the files of a replaced state. This can be slow.
@@ -300,6 +319,9 @@ impl LedgerState {
         let Header { sequence, epoch, time, .. } = *header;
         let hash = header.hash();
         self.head = Head { sequence, hash, time, epoch };
+        if let Some(changed) = self.changed_products.get_mut().unwrap_or_else(PoisonError::into_inner) {
+            changed.extend(writes.keys().filter_map(|key| Some(PRODUCTS.position_of(key)?.0 as u32)));
+        }
         self.recent.extend(writes);
         if !boundary {
             return Ok(hash);

@@ -141,6 +141,20 @@ impl ChainClient {
         self.network.dialer.detach(self.nearest().await?)
     }
 
+    /// Returns the RPC addresses of the configured validators.
+    pub fn addresses(&self) -> &[Address] {
+        &self.network.validators
+    }
+
+    /// Like [`Self::any`], for one validator.
+    ///
+    /// # Errors
+    ///
+    /// Only the [common errors](ChainClient#errors).
+    pub async fn dial(&self, validator: &Address) -> Result<WsClient, ChainError> {
+        self.network.dialer.dial(validator).await
+    }
+
     /// Connects to the nearest up-to-date validator.
     pub(crate) async fn nearest(&self) -> Result<Connection, ChainError> {
         self.connect(self.network.nearest().await).await

@@ -76,10 +76,26 @@ pub fn vectors(schema: &Schema) -> String {
     let mut transaction = Transaction { unsigned, signatures: Vec::new() };
     [&key, &sponsor].iter().for_each(|key| key.add_to(&mut transaction));
     let secret = MemberSecret::of(&key);
+    let members = [
+        " 7\u{3000}",
+        "7.0",
+        "7,00",
+        "7.000",
+        "'007",
+        "=\" 7.0\"",
+        "''7",
+        "a.0",
+        "７.0",
+        "\u{85}7",
+        "\u{feff}7",
+        "7\u{1c}",
+    ]
+    .map(|number| (number, secret.member(number)));
     let mut lines = vec![json!({
         "address": key.account().address(),
         "fingerprint": Hex(secret.fingerprint()),
         "member": secret.member("17850"),
+        "members": members,
         "transaction": Bytes(encode(&transaction)),
     })];
     for module in &schema.modules {

@@ -7,6 +7,7 @@ use wmall_chain_runtime::point::POINT_DECIMALS;
 use wmall_ledger::{AccountId, AssetId, TransactionId};
 use wmall_pages::{Cell, show_time};
 
+use crate::language::{tr, word};
 use crate::names::{self, Names, grouped, short};
 
 pub(crate) fn none() -> Cell {
@@ -36,7 +37,7 @@ pub(crate) fn transaction(id: TransactionId) -> Cell {
 
 /// An order of the mall.
 pub(crate) fn order(id: u64) -> Cell {
-    Cell::new(format!("Order {id}"), id).link(format!("/orders/{id}"))
+    Cell::new(tr!("Order {}", id), id).link(format!("/orders/{id}"))
 }
 
 /// Text that users have written, which may be one long word.
@@ -46,7 +47,7 @@ pub(crate) fn words(text: impl ToString) -> Cell {
 
 /// A state, in the colour of a redundancy grade.
 pub(crate) fn badge(text: &str, grade: &str) -> Cell {
-    Cell::text(text).class(match grade {
+    Cell::text(word(text)).class(match grade {
         "stable" => "badge stable",
         "warning" => "badge warning",
         _ => "badge danger",
@@ -54,12 +55,12 @@ pub(crate) fn badge(text: &str, grade: &str) -> Cell {
 }
 
 pub(crate) fn link(text: &str, href: String) -> Cell {
-    Cell::new(text, href.clone()).link(href)
+    Cell::new(word(text), href.clone()).link(href)
 }
 
 /// Returns the name that a variant has in JSON, with spaces.
 pub(crate) fn name_of(variant: impl Serialize) -> String {
-    json!(variant).as_str().unwrap_or_default().replace('_', " ")
+    word(&json!(variant).as_str().unwrap_or_default().replace('_', " ")).into()
 }
 
 fn amount_json(symbol: &str, units: i128, decimals: u8) -> Value {

@@ -7,6 +7,8 @@ use wmall_pages::{Block, Cell, Document};
 use wmall_proto::ErrorCode;
 use wmall_till::TillError;
 
+use crate::language::{is_chinese, word};
+
 #[derive(Debug, Clone)]
 pub(crate) struct PageError {
     pub(crate) status: StatusCode,
@@ -51,6 +53,9 @@ pub(crate) fn invalid_file(why: TillError) -> PageError {
     let hint = if let TillError::Invalid { hint, .. } = why { format!("; {hint}") } else { String::new() };
     let reason = format!("{why}{hint}")
         .replace("--columns", "\"Other column names\"")
+        .replace("--encoding", "\"Encoding\"")
+        .replace("--sheet", "\"Sheet\"")
+        .replace("--lines", "\"Rows of one receipt\":")
         .replace("--decimal point or --decimal comma", "\"Decimal mark\"");
     PageError {
         code: "invalid_file",
@@ -60,6 +65,10 @@ pub(crate) fn invalid_file(why: TillError) -> PageError {
 
 /// Makes a message a sentence.
 pub(crate) fn sentence(text: &str) -> String {
+    let text = word(text);
+    if is_chinese() && !text.is_ascii() {
+        return text.trim_end_matches(['.', '。']).to_string() + "。";
+    }
     let first = text.chars().take(1).flat_map(char::to_uppercase);
     first.chain(text.trim_end_matches('.').chars().skip(1)).chain(['.']).collect()
 }

@@ -17,6 +17,7 @@ use wmall_runtime::Bounded;
 use wmall_runtime::clock::now_ms;
 use wmall_runtime::tls::TlsFiles;
 
+use crate::app::App;
 use crate::cells::account_path;
 use crate::error::{Result, denied, not_found};
 use crate::http::{self, CONNECTIONS, Handler, Reply, Request};
@@ -52,6 +53,7 @@ struct Server {
     port: u16,
     auditors: Vec<AccountId>,
     seal: Seal,
+    app: App,
 }
 
 impl Explorer {
@@ -70,8 +72,15 @@ impl Explorer {
         let (address, scheme) =
             (listener.local_addr()?.address, if tls.is_some() { "https" } else { "http" });
         let url = url.map_or_else(|| format!("{scheme}://{address}"), |url| url.trim_end_matches('/').into());
-        let server =
-            Server { site: Site::new(chain, store), url, port: address.port(), auditors, seal: Seal::new() };
+        let site = Site::new(chain, store);
+        let server = Server {
+            app: App::new(&site, &url),
+            site,
+            url,
+            port: address.port(),
+            auditors,
+            seal: Seal::new(),
+        };
         Ok(Self { server: Arc::new(server), listener })
     }
 
@@ -180,6 +189,9 @@ impl Server {
     }
 
     async fn respond(&self, request: &Request) -> Response {
+        if let ["app", path @ ..] = &request.segments()[..] {
+            return self.app.respond(&self.site, request, path).await;
+        }
         let brand = "Wmall Explorer";
         let visit = match self.visit(request).await {
             Ok(visit) => visit,
@@ -190,6 +202,7 @@ impl Server {
             let status = axum::http::StatusCode::SERVICE_UNAVAILABLE;
             return frame.banner.map_or_else(|| "ok\n".into_response(), |why| (status, why).into_response());
         }
+        frame.pages.extend(visit.has_app().then(|| ("Wallet", "/app/".into())));
         frame.leave = frame.user.is_some().then_some(("Sign out", "/logout"));
         frame.user.get_or_insert(("Sign in".into(), "/login".into()));
         request.respond(Box::pin(self.route(request, &visit)).await, frame)

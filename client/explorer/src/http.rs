@@ -15,6 +15,7 @@ use wmall_pages::{Block, Document, Field, Form, Frame, SCRIPT, SCRIPT_PATH, STYL
 use wmall_runtime::Bounded;
 
 use crate::error::{PageError, Result, invalid, unavailable};
+use crate::language::{self, tr};
 
 /// The number of connections, and the lifetime of each.
 pub(crate) const CONNECTIONS: (usize, Duration) = (256, Duration::from_secs(600));
@@ -24,7 +25,7 @@ const TIMEOUT: Duration = Duration::from_secs(45);
 const MAX_FORM: usize = 256 << 10;
 const MAX_UPLOAD: usize = 64 << 20;
 const POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; img-src 'self' data:; \
-                      frame-ancestors 'none'; base-uri 'none'; form-action 'self'";
+                      manifest-src 'self'; frame-ancestors 'none'; base-uri 'none'; form-action 'self'";
 
 /// The parameters of a query string or of a form.
 #[derive(Debug, Clone, Default)]
@@ -44,11 +45,11 @@ impl Params {
         let text = Some(self.text(name)).filter(|text| !text.is_empty());
         text.map(T::from_str)
             .transpose()
-            .map_err(|why| invalid(format!("the field {name:?} is invalid: {}", why.to_string())))
+            .map_err(|why| invalid(tr!("the field \"{}\" is invalid: {}", name, why)))
     }
 
     pub(crate) fn get<T: FromStr<Err: ToString>>(&self, name: &str) -> Result<T> {
-        self.optional(name)?.ok_or_else(|| invalid(format!("the field {name:?} is empty")))
+        self.optional(name)?.ok_or_else(|| invalid(tr!("the field \"{}\" is empty", name)))
     }
 
     /// Returns a form that filters a page, with these values in its fields.
@@ -100,7 +101,7 @@ impl Request {
         self.path.split('/').filter(|segment| !segment.is_empty()).collect()
     }
 
-    async fn body(&self, max: usize) -> Result<Bytes> {
+    pub(crate) async fn body(&self, max: usize) -> Result<Bytes> {
         let body = self.body.lock().ok().and_then(|mut body| body.take()).unwrap_or_default();
         let too_large = || {
             let reason = format!(
@@ -137,10 +138,13 @@ impl Request {
         Ok((form, file))
     }
 
+    fn is_json(&self) -> bool {
+        self.query.text("format") == "json" || self.header(header::ACCEPT).starts_with("application/json")
+    }
+
     /// Renders a reply or an error. `frame` surrounds a page in HTML.
     pub(crate) fn respond(&self, reply: Result<Reply>, frame: Frame<'_>) -> Response {
-        let is_json = self.query.text("format") == "json"
-            || self.header(header::ACCEPT).starts_with("application/json");
+        let is_json = self.is_json();
         let json =
             |value: serde_json::Value| ([(header::CONTENT_TYPE, "application/json")], format!("{value:#}\n"));
         let has_json = !self.is_post && reply.is_ok();
@@ -151,7 +155,7 @@ impl Request {
         };
         match reply {
             Ok(Reply::Page(page)) if is_json => json(page.json()).into_response(),
-            Ok(Reply::Page(page)) => Html(page.html(&frame)).into_response(),
+            Ok(Reply::Page(page)) => Html(page.html_in(&frame, language::current())).into_response(),
             Ok(Reply::Redirect(to)) if is_json => {
                 let (path, query) = to.split_once('?').unwrap_or((&to, ""));
                 Redirect::to(&Params::parse(query.as_bytes()).url(path, &[("format", "json")]))
@@ -177,7 +181,9 @@ impl Request {
                     .into_response()
             }
             Err(error) if is_json => (error.status, json(error.json())).into_response(),
-            Err(error) => (error.status, Html(error.document().html(&frame))).into_response(),
+            Err(error) => {
+                (error.status, Html(error.document().html_in(&frame, language::current()))).into_response()
+            }
         }
     }
 }
@@ -218,8 +224,12 @@ pub(crate) async fn serve(listener: Bounded, handler: Arc<impl Handler>) -> io::
             body: Some(body).into(),
         };
         let limited = async {
-            let _place = places.acquire().await;
-            handler.handle(&request).await
+            // The app's requests mostly wait for a validator, and the number of connections bounds them.
+            let _place = if request.path.starts_with("/app/") { None } else { places.acquire().await.ok() };
+            let is_for_programs = request.is_json() || request.path.ends_with(".csv");
+            let is_chinese =
+                !is_for_programs && language::prefers_chinese(request.header(header::ACCEPT_LANGUAGE));
+            language::IS_CHINESE.scope(is_chinese, handler.handle(&request)).await
         };
         let mut response = match request.path.as_str() {
             _ if ![Method::GET, Method::HEAD, Method::POST].contains(&head.method) => {

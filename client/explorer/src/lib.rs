@@ -5,10 +5,12 @@
 
 #![warn(missing_docs)]
 
+mod app;
 mod cells;
 mod error;
 mod explorer;
 mod http;
+mod language;
 mod names;
 mod pages;
 mod sign_in;

@@ -17,6 +17,7 @@ use wmall_ledger::json::Decimal;
 use wmall_ledger::{AccountId, AssetId, council};
 
 use crate::error::{Result, unavailable};
+use crate::language::tr;
 
 /// Maximum number of assets, of members and of merchants' points. Later ones are shown by id.
 const MAX_NAMES: usize = 20_000;
@@ -131,7 +132,7 @@ impl Names {
         self.assets
             .get(&asset)
             .and_then(|asset| asset.symbol.clone())
-            .unwrap_or_else(|| format!("of asset {asset}"))
+            .unwrap_or_else(|| tr!("of asset {}", asset))
     }
 
     pub(crate) fn decimals(&self, asset: AssetId) -> u8 {
@@ -146,15 +147,16 @@ impl Names {
     /// Like [`Self::amount`], for the points of a merchant.
     pub(crate) fn points(&self, merchant: &AccountId, units: u64) -> String {
         let program = self.programs.get(merchant);
-        program
-            .map_or_else(|| format!("{units} units of points"), |program| self.amount(program.asset, units))
+        program.map_or_else(|| tr!("{} units of points", units), |program| self.amount(program.asset, units))
     }
 
     /// Returns the name of a member, or of an account of the ledger itself.
     pub(crate) fn name(&self, account: &AccountId) -> Option<&str> {
         let shared = [(council(), "the council"), (wmall::foundation(), "the foundation")];
         let own = shared.into_iter().find(|(id, _)| id == account).map(|(_, name)| name);
-        own.or(account_name(account)).or(self.members.get(account).map(|member| member.name.as_str()))
+        own.or(account_name(account))
+            .map(crate::language::word)
+            .or(self.members.get(account).map(|member| member.name.as_str()))
     }
 
     /// Returns a name, or else a shortened address.

@@ -20,7 +20,11 @@ pub(crate) fn is_same(one: &str, other: &str) -> bool {
 }
 
 pub(crate) fn new_challenge(url: &str) -> String {
-    format!("{url}{MARK}{:.32}", secret())
+    challenge(url, &secret())
+}
+
+pub(crate) fn challenge(url: &str, nonce: &str) -> String {
+    format!("{url}{MARK}{nonce:.32}")
 }
 
 fn signed(challenge: &str, account: &AccountId) -> [u8; 32] {

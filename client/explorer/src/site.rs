@@ -21,6 +21,7 @@ use wmall_runtime::clock::now_ms;
 
 use crate::cells::account_path;
 use crate::error::{Result, denied, unavailable};
+use crate::language::{tr, word};
 use crate::names::{self, Names, short};
 
 /// The time between two polls of all validators.
@@ -181,6 +182,11 @@ impl Visit<'_> {
         self.status.protocol.as_ref().is_some_and(|protocol| protocol.current >= 3)
     }
 
+    /// Whether the chain has what the phone wallet needs.
+    pub(crate) fn has_app(&self) -> bool {
+        self.has_mall() && self.status.protocol.as_ref().is_some_and(|protocol| protocol.current >= 4)
+    }
+
     pub(crate) fn has_mall(&self) -> bool {
         self.has_protocol_3() && self.names.point().is_some()
     }
@@ -210,12 +216,12 @@ impl Visit<'_> {
                 .map(|merchant| ("Merchant", format!("/merchants/{}", merchant.address()))),
         );
         pages.extend(self.viewer.may_see(Audience::Governance).then(|| ("Council", "/council".into())));
-        let role = if self.viewer.is_auditor { " (auditor)" } else { "" };
+        let role = if self.viewer.is_auditor { word(" (auditor)") } else { "" };
         let banner = match () {
             () if self.status.is_stalled() => {
                 Some("The chain has stalled: transactions are waiting for a block.".into())
             }
-            () if self.lag > MAX_LAG || self.status.is_behind() => Some(format!(
+            () if self.lag > MAX_LAG || self.status.is_behind() => Some(tr!(
                 "These pages are out of date: the validator that serves them is {} blocks behind.",
                 self.lag
             )),
@@ -230,8 +236,8 @@ impl Visit<'_> {
                 .first()
                 .map(|own| (format!("{}{role}", self.names.who(own)), account_path(own))),
             banner,
-            footer: format!(
-                "Chain {} as {} reports it. Times are in UTC. To check a proof file offline, run: wmall chain verify --proof FILE.",
+            footer: tr!(
+                "Chain {} as {} reports it. Filters and charts use UTC days. To check a proof file offline, run: wmall chain verify --proof FILE.",
                 short(&self.status.chain.to_string()),
                 self.status.name
             ),

@@ -6,6 +6,7 @@ use wmall_ledger::{Body, Event, LedgerEvent, Receipt};
 use wmall_pages::{Cell, show_time};
 
 use crate::cells;
+use crate::language::{message, tr, word};
 use crate::names::{Names, grouped};
 
 pub(crate) fn style(names: &Names) -> impl Fn(&Part) -> Option<String> {
@@ -18,7 +19,8 @@ pub(crate) fn style(names: &Names) -> impl Fn(&Part) -> Option<String> {
             Part::Share(bps) => percent((*bps).into()),
             Part::Account(account) => names.who(account),
             Part::Asset(asset) => names.assets.get(asset)?.symbol.clone()?,
-            Part::Time(ms) => show_time(*ms),
+            Part::Time(ms) => show_time(*ms) + " UTC",
+            Part::Phrase(phrase) => message(phrase).render(&mut style(names)),
             _ => return None,
         })
     }
@@ -26,10 +28,10 @@ pub(crate) fn style(names: &Names) -> impl Fn(&Part) -> Option<String> {
 
 /// Describes an action. Without a receipt, it is a request.
 pub(crate) fn action(names: &Names, body: &Body, receipt: Option<&Receipt>) -> String {
-    let text = description(body, receipt).sentence.render(&mut style(names));
+    let text = message(&description(body, receipt).sentence).render(&mut style(names));
     match receipt {
-        Some(receipt) if first_use(receipt).is_some() => format!("Repeat without effect: {text}"),
-        Some(receipt) if receipt.code != 0 => format!("Failed: {text}"),
+        Some(receipt) if first_use(receipt).is_some() => tr!("Repeat without effect: {}", text),
+        Some(receipt) if receipt.code != 0 => tr!("Failed: {}", text),
         _ => text,
     }
 }
@@ -43,7 +45,7 @@ pub(crate) fn notes(names: &Names, body: &Body) -> impl Iterator<Item = (&'stati
 }
 
 pub(crate) fn event(names: &Names, event: &Event) -> String {
-    describe_event(event).render(&mut style(names))
+    message(&describe_event(event)).render(&mut style(names))
 }
 
 pub(crate) fn price(price: u64) -> String {
@@ -61,5 +63,5 @@ pub(crate) fn effects(names: &Names, receipt: &Receipt) -> String {
         .iter()
         .filter(|event| !matches!(LedgerEvent::of(event), Some(LedgerEvent::Scheduled { .. })));
     let all = Vec::from_iter(shown.take(3).map(|found| event(names, found)));
-    if all.is_empty() { "No change for this account".into() } else { all.join("; ") }
+    if all.is_empty() { word("No change for this account").into() } else { all.join("; ") }
 }

@@ -1,21 +1,25 @@
 /** The client: the reads of `Reader`, and the calls that send transactions. */
 
 import { x25519 } from "@noble/curves/ed25519.js";
+import type { Bill, Voucher } from "./codes.js";
 import type { SealedAddress } from "./delivery.js";
 import { WmallError } from "./errors.js";
 import { RESULT_CODES, RESULT_NAMES } from "./generated.js";
 import type { Action, MallConversion, MallListing, MallStep, MarketSide } from "./generated.js";
-import type { Key, MemberSecret } from "./keys.js";
+import { Key, type MemberSecret } from "./keys.js";
 import { Network } from "./network.js";
 import { Reader, type AssetName } from "./reader.js";
 import { encodeAction, type Executed } from "./receipts.js";
-import { execute } from "./sending.js";
+import type { Transport } from "./rpc.js";
+import { estimate, execute, request, type Signers } from "./sending.js";
 
 export interface ClientOptions {
   /** The access token for validators on other machines. */
   token?: string;
   /** Maximum time to wait for a transaction. The default is a minute. */
   timeoutMs?: number;
+  /** Replaces `fetch` and the clock. `Explorer` sets it. */
+  transport?: Transport;
 }
 
 /** The sale's id, and who gets its points. A till needs the merchant's `secret` for member numbers. */
@@ -36,13 +40,29 @@ export interface PurchaseOptions {
   reference?: string;
 }
 
+/** How an amount of POINT is raised. */
+export interface Funding {
+  /** The points to sell. */
+  convert: MallConversion[];
+  /** The units of POINT that the account must add. */
+  rest: bigint;
+}
+
+const MAX_CONVERSIONS = 8;
+
+function failure(result: number, transaction?: string): WmallError {
+  const [code, reason] = RESULT_CODES[result] ?? ["no_effect", `result code ${result}`];
+  const [resultName, hint] = RESULT_NAMES[result] ?? ["unknown"];
+  return Object.assign(new WmallError(code, reason), { transaction, result, resultName, hint });
+}
+
 /** A client of one chain. It holds no connection. Quantities are whole numbers of an asset's smallest unit. */
 export class Client extends Reader {
   private readonly timeoutMs: number;
 
   /** `validators` are RPC addresses. `chainId` is the hash of the genesis, and all that the client trusts. */
-  constructor(validators: string[], chainId: string, { token, timeoutMs = 60_000 }: ClientOptions = {}) {
-    super(new Network(validators, chainId, token));
+  constructor(validators: string[], chainId: string, { token, timeoutMs = 60_000, transport }: ClientOptions = {}) {
+    super(new Network(validators, chainId, token, transport));
     this.timeoutMs = timeoutMs;
   }
 
@@ -51,14 +71,72 @@ export class Client extends Reader {
    *
    * @throws WmallError if the action fails. If the error has `inDoubtUntilMs`, the action may still execute.
    */
-  async execute(key: Key, action: Action, { sponsor }: { sponsor?: Key } = {}): Promise<Executed> {
-    const keys = sponsor && sponsor.address !== key.address ? [key, sponsor] : [key];
-    const outcome = await execute(this.network, keys, encodeAction(action), this.timeoutMs);
-    const { id, result } = outcome;
-    if (result === 0) return outcome;
-    const [code, reason] = RESULT_CODES[result] ?? ["no_effect", `result code ${result}`];
-    const [resultName, hint] = RESULT_NAMES[result] ?? ["unknown"];
-    throw Object.assign(new WmallError(code, reason), { transaction: id, result, resultName, hint });
+  async execute(key: Key, action: Action, signers: Signers = {}): Promise<Executed> {
+    const outcome = await execute(this.network, request(key, encodeAction(action), signers), this.timeoutMs);
+    if (outcome.result === 0) return outcome;
+    throw failure(outcome.result, outcome.id);
+  }
+
+  /** Returns the fee that an action would have now, or throws its error. Nothing is signed, and nothing is proven. */
+  async simulate(key: Key, action: Action, signers: Signers = {}): Promise<bigint> {
+    const wanted = request(key, encodeAction(action), signers);
+    const [{ max_fee }, result] = await this.network.inquire((peer) => estimate(peer.current, this.network.chain, wanted));
+    if (result !== 0) throw failure(result);
+    return max_fee / 2n;
+  }
+
+  /** Returns the asset in which fees are paid, or null if the chain has none. It has no proof. */
+  async feeAsset(): Promise<number | null> {
+    const { fees } = await this.network.inquire((peer) => peer.validator.call("parameters", []));
+    return [fees.base, fees.per_byte, fees.per_leaf].some(Number) ? fees.asset : null;
+  }
+
+  /** Returns the units of POINT that selling a merchant's points would yield now. The figure has no proof. */
+  async worth(merchant: string, units: bigint): Promise<bigint> {
+    const quoted = await this.query("exchange", { quote: { from: merchant, to: null, units, at_ms: this.now() } });
+    return typeof quoted === "string" && /^\d{1,20}$/.test(quoted) ? BigInt(quoted) : 0n;
+  }
+
+  /**
+   * Chooses the points that raise `total` units of POINT: those of the merchant `first`, and then the most valuable. It
+   * passes over the merchants in `without`, and points that cannot be sold now.
+   */
+  async funding(key: Key, total: bigint, { first = "", without = [] as string[] } = {}): Promise<Funding> {
+    const value = async ({ asset, units }: { asset: number; units: bigint }): Promise<MallConversion[]> => {
+      const merchant = units > 0n ? await this.tableEntry("points.merchants", BigInt(asset)) : null;
+      return merchant && !without.includes(merchant) ? [{ merchant, units, limit: await this.worth(merchant, units) }] : [];
+    };
+    const owned = (await Promise.all((await this.balances(key.address)).map(value))).flat().filter(({ limit }) => limit > 0n);
+    owned.sort((one, other) => Number(other.merchant === first) - Number(one.merchant === first) || Number(other.limit - one.limit));
+    const funding: Funding = { convert: [], rest: total };
+    for (const all of owned) {
+      const { convert, rest } = funding;
+      if (rest === 0n || convert.length === MAX_CONVERSIONS) break;
+      const sale = all.limit <= rest ? all : { ...all, units: (rest * all.units + all.limit - 1n) / all.limit, limit: rest };
+      try {
+        await this.simulate(key, { exchange: { sell: { ...sale, reference: "" } } });
+        convert.push(sale);
+        funding.rest -= sale.limit;
+      } catch (error) {
+        if ((error as WmallError).result === undefined) throw error;
+      }
+    }
+    return funding;
+  }
+
+  /** Pays a till's bill once, with the key's points and then its POINT. */
+  async pay(key: Key, { untilMs, ...bill }: Bill): Promise<Executed> {
+    const convert = bill.in_points ? [] : (await this.funding(key, bill.units, { first: bill.merchant })).convert;
+    return this.execute(key, { bills: { pay: { bill, convert, until_ms: BigInt(untilMs) } } });
+  }
+
+  /** Collects the points of a voucher, once. On a chain without fees, the account needs no allowance for that. */
+  async collect(key: Key, { merchant, reference: sale, units, seed }: Voucher): Promise<Executed> {
+    const voucher = new Key(seed);
+    const action = { points: { claim: { merchant, sale, voucher: voucher.address, units } } };
+    const signers = (await this.feeAsset()) === null ? { sponsor: voucher } : { cosigner: voucher };
+    await this.simulate(key, action, signers);
+    return this.execute(key, action, signers);
   }
 
   /** Transfers units. With a reference, repeating the call pays only once. */

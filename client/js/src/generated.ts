@@ -50,6 +50,13 @@ export type AssetsAct =
   | { schedule: { asset: number; to: string; units: bigint; at_ms: bigint } }
   | { cancel: { transaction: string; at_ms: bigint } };
 export type AssetsAssetCreated = { asset: number };
+export type BillsBill = { merchant: string; reference: string; units: bigint; in_points: boolean };
+export type MallConversion = { merchant: string; units: bigint; limit: bigint };
+export type BillsAct =
+  | { pay: { bill: BillsBill; convert: Array<MallConversion>; until_ms: bigint } };
+export type BillsPayment = { merchant: string; payer: string; transaction: string; at_ms: bigint };
+export type BillsEvent =
+  | { repeated: BillsPayment };
 export type ChannelsSide =
   | { lock: { asset: number } }
   | { vouchers: { symbol: string; decimals: number } }
@@ -191,7 +198,6 @@ export type MallStockChange =
   | { remove: number }
   | { set: number };
 export type MallUnits = { sku: string; quantity: number };
-export type MallConversion = { merchant: string; units: bigint; limit: bigint };
 export type MallPurchase = { merchant: string; lines: Array<MallUnits>; max_total: bigint; min_return_days: number; convert: Array<MallConversion>; address: Uint8Array | null; referrer: string | null; reference: string };
 export type MallStep =
   | "accept"
@@ -313,7 +319,8 @@ export type PointsAct =
   | { accept_link: { merchant: string } }
   | { return: { merchant: string; units: bigint; reference: string } }
   | { set_pending: { seconds: number } }
-  | { rekey: { fingerprint: Uint8Array; moves: Array<[Uint8Array, Uint8Array]> } };
+  | { rekey: { fingerprint: Uint8Array; moves: Array<[Uint8Array, Uint8Array]> } }
+  | { claim: { merchant: string; sale: string; voucher: string; units: bigint } };
 export type PointsEvent =
   | { created: { merchant: string; asset: number } }
   | { recorded: { asset: number; customer: PointsCustomer; units: bigint; debt: bigint } }
@@ -425,7 +432,8 @@ export type Action =
   | { private: PrivateAct }
   | { credentials: CredentialsAct }
   | { shielded: ShieldedAct }
-  | { recovery: RecoveryAct };
+  | { recovery: RecoveryAct }
+  | { bills: BillsAct };
 export type DecodedEvent =
   | { ledger: LedgerEvent }
   | { assets: AssetsAssetCreated }
@@ -440,7 +448,8 @@ export type DecodedEvent =
   | { gov: GovEvent }
   | { mall: MallEvent }
   | { channels: ChannelsEvent }
-  | { credentials: CredentialsEvent };
+  | { credentials: CredentialsEvent }
+  | { bills: BillsEvent };
 
 export interface Types {
   Body: Body;
@@ -474,6 +483,11 @@ export interface Types {
   Hold: Hold;
   AssetsAct: AssetsAct;
   AssetsAssetCreated: AssetsAssetCreated;
+  BillsBill: BillsBill;
+  MallConversion: MallConversion;
+  BillsAct: BillsAct;
+  BillsPayment: BillsPayment;
+  BillsEvent: BillsEvent;
   ChannelsSide: ChannelsSide;
   ChannelsAct: ChannelsAct;
   ChannelsTransfer: ChannelsTransfer;
@@ -532,7 +546,6 @@ export interface Types {
   MallListing: MallListing;
   MallStockChange: MallStockChange;
   MallUnits: MallUnits;
-  MallConversion: MallConversion;
   MallPurchase: MallPurchase;
   MallStep: MallStep;
   MallTarget: MallTarget;
@@ -621,6 +634,7 @@ export interface Tables {
   "ledger.permits": [string, null];
   "ledger.predecessors": [null, Array<Uint8Array>];
   "ledger.suspended": [null, Array<string>];
+  "bills.payments": [BillsBill, BillsPayment];
   "channels.peers": [Uint8Array, ChannelsPeer];
   "channels.outbox": [bigint, ChannelsTransfer];
   "channels.claimed": [[Uint8Array, bigint], null];
@@ -746,6 +760,15 @@ export const LAYOUTS: Record<string, Layout> = {
         "cancel": ["struct", {"transaction": "id", "at_ms": "u64"}],
     }],
     "AssetsAssetCreated": ["struct", {"asset": "u32"}],
+    "BillsBill": ["struct", {"merchant": "account", "reference": "string", "units": "u64", "in_points": "bool"}],
+    "MallConversion": ["struct", {"merchant": "account", "units": "u64", "limit": "u64"}],
+    "BillsAct": ["enum", {
+        "pay": ["struct", {"bill": "BillsBill", "convert": ["list", "MallConversion"], "until_ms": "u64"}],
+    }],
+    "BillsPayment": ["struct", {"merchant": "account", "payer": "account", "transaction": "id", "at_ms": "u64"}],
+    "BillsEvent": ["enum", {
+        "repeated": "BillsPayment",
+    }],
     "ChannelsSide": ["enum", {
         "lock": ["struct", {"asset": "u32"}],
         "vouchers": ["struct", {"symbol": "string", "decimals": "u8"}],
@@ -906,7 +929,6 @@ export const LAYOUTS: Record<string, Layout> = {
         "set": "u32",
     }],
     "MallUnits": ["struct", {"sku": "string", "quantity": "u32"}],
-    "MallConversion": ["struct", {"merchant": "account", "units": "u64", "limit": "u64"}],
     "MallPurchase": ["struct", {"merchant": "account", "lines": ["list", "MallUnits"], "max_total": "u64", "min_return_days": "u16", "convert": ["list", "MallConversion"], "address": ["option", ["fixed", 32]], "referrer": ["option", "account"], "reference": "string"}],
     "MallStep": ["enum", {
         "accept": "unit",
@@ -1045,6 +1067,7 @@ export const LAYOUTS: Record<string, Layout> = {
         "return": ["struct", {"merchant": "account", "units": "u64", "reference": "string"}],
         "set_pending": ["struct", {"seconds": "u32"}],
         "rekey": ["struct", {"fingerprint": ["fixed", 32], "moves": ["list", ["tuple", [["fixed", 16], ["fixed", 16]]]]}],
+        "claim": ["struct", {"merchant": "account", "sale": "string", "voucher": "account", "units": "u64"}],
     }],
     "PointsEvent": ["enum", {
         "created": ["struct", {"merchant": "account", "asset": "u32"}],
@@ -1171,6 +1194,7 @@ export const MODULES: Record<string, [number, Layout, Layout]> = {
     "credentials": [20, "CredentialsAct", "CredentialsEvent"],
     "shielded": [21, "ShieldedAct", "unit"],
     "recovery": [22, "RecoveryAct", "unit"],
+    "bills": [23, "BillsAct", "BillsEvent"],
 };
 
 /** The module and name of each table, and the layouts of its keys and values. */
@@ -1185,6 +1209,7 @@ export const TABLES: Record<keyof Tables, [number, string, Layout, Layout]> = {
     "ledger.permits": [0, "permits", "account", "unit"],
     "ledger.predecessors": [0, "predecessors", "unit", ["list", ["fixed", 32]]],
     "ledger.suspended": [0, "suspended", "unit", ["list", "account"]],
+    "bills.payments": [23, "payments", "BillsBill", "BillsPayment"],
     "channels.peers": [18, "peers", ["fixed", 32], "ChannelsPeer"],
     "channels.outbox": [18, "outbox", "position", "ChannelsTransfer"],
     "channels.claimed": [18, "claimed", ["tuple", [["fixed", 32], "u64"]], "unit"],
@@ -1295,6 +1320,7 @@ export const RESULT_CODES: Partial<Record<number, [string, string]>> = {
     904: ["no_effect", "this would reverse more points than the sale awarded"],
     905: ["no_effect", "the member number has too few points; a linked wallet must return them first"],
     906: ["no_effect", "the merchant has not offered or linked a member number to this account"],
+    907: ["no_effect", "another wallet has collected the points of this receipt, or the sale was refunded"],
     1000: ["no_effect", "the council has not created POINT yet"],
     1001: ["no_effect", "POINT already exists"],
     1002: ["no_effect", "this exceeds the gateway's limit per deposit or per day (reserve.max_deposit, reserve.daily_limit)"],
@@ -1395,6 +1421,8 @@ export const RESULT_CODES: Partial<Record<number, [string, string]>> = {
     2104: ["no_effect", "the pool holds less than would be taken out"],
     2200: ["no_effect", "only a guardian may ask for a new key, and for a suspended member only the council"],
     2201: ["no_effect", "nobody has asked to replace this account's key"],
+    2300: ["no_effect", "another account has paid this bill"],
+    2301: ["no_effect", "the bill has expired"],
 };
 
 /** The name and the hint of each result code. */
@@ -1446,6 +1474,7 @@ export const RESULT_NAMES: Partial<Record<number, [string, string]>> = {
     904: ["above_sale", "reverse fewer points, or leave out the amount to reverse all that remain"],
     905: ["too_few_points", "`wmall points balance` shows the member number's points"],
     906: ["no_link", "ask the merchant to offer the link first"],
+    907: ["already_claimed", "ask the shop about the receipt"],
     1000: ["no_point", "the council runs `wmall reserve open`"],
     1001: ["has_point", "`wmall reserve show` shows it"],
     1002: ["above_gateway_limit", "attest a smaller amount, or wait for the next UTC day"],
@@ -1546,4 +1575,6 @@ export const RESULT_NAMES: Partial<Record<number, [string, string]>> = {
     2104: ["pool_empty", "report this to the asset's issuer"],
     2200: ["not_guardian", "sign with a guardian's key, or ask the council for `wmall chain recovery decide`"],
     2201: ["no_key_request", "`wmall chain recovery show` lists the requests"],
+    2300: ["bill_paid", "ask the cashier whether the bill is yours"],
+    2301: ["bill_expired", "ask the cashier for a new code"],
 };

@@ -2,10 +2,15 @@
 
 export { parseAccount } from "./addresses.js";
 export { parseAmount, showAmount } from "./amounts.js";
-export { Client, type Award, type ClientOptions, type PurchaseOptions } from "./client.js";
+export { Client, type Award, type ClientOptions, type Funding, type PurchaseOptions } from "./client.js";
 export { addressObject, openAddress, sealAddress, type SealedAddress } from "./delivery.js";
 export { WmallError } from "./errors.js";
 export type { Action, DecodedEvent } from "./generated.js";
 export { Key, MemberSecret } from "./keys.js";
-export type { AssetInfo, Balance, HistoryOptions, HistoryPage } from "./reader.js";
+export type { ActivityPage, AssetInfo, Balance, HistoryOptions, HistoryPage } from "./reader.js";
 export { decodeAction, encodeAction, encodeTransaction, type Executed, type Place } from "./receipts.js";
+export { codeLink, parseCode, type Bill, type Voucher } from "./codes.js";
+export { Explorer, type ExplorerConfig } from "./explorer.js";
+export type { Transport } from "./rpc.js";
+export type { Signers } from "./sending.js";
+export { Till, type TillEntry, type TillKind, type TillReport } from "./till.js";

@@ -1,7 +1,6 @@
 /** Secret keys and member secrets, in the command line's file formats. */
 
-import { open, type FileHandle } from "node:fs/promises";
-import { dirname } from "node:path";
+import type { FileHandle } from "node:fs/promises";
 import { ed25519 } from "@noble/curves/ed25519.js";
 import { blake3 } from "@noble/hashes/blake3.js";
 import { randomBytes, utf8ToBytes } from "@noble/hashes/utils.js";
@@ -12,12 +11,14 @@ import { WmallError } from "./errors.js";
 
 const KEY_HEAD = "wmall ed25519 secret key v1";
 const MAX_FILE = 65536;
-const IS_POSIX = process.platform !== "win32";
+const MEMBER_HEAD = "wmall member secret 1";
+const IS_POSIX = globalThis.process?.platform !== "win32";
 
 async function withFile<T>(path: string, flags: string, use: (file: FileHandle) => Promise<T>): Promise<T> {
   let file: FileHandle | undefined;
   try {
-    file = await open(path, flags, 0o600);
+    // An import would keep the package from bundling for browsers.
+    file = await process.getBuiltinModule("fs/promises").open(path, flags, 0o600);
     return await use(file);
   } catch (thrown) {
     const { code, message } = thrown as NodeJS.ErrnoException;
@@ -34,8 +35,12 @@ async function readSecret(path: string, head: string, isPrivate: boolean): Promi
   if (isPrivate && IS_POSIX && mode & 0o077) {
     throw new WmallError("bad_config", `${path}: other users can access this file; restrict it with \`chmod 600\``);
   }
+  return parseSecret(buffer.subarray(0, bytesRead), head, path);
+}
+
+function parseSecret(buffer: Uint8Array, head: string, path: string): [Uint8Array, string] {
   const encoding = buffer[0] === 0xff ? "utf-16le" : buffer[0] === 0xfe ? "utf-16be" : "utf-8";
-  const text = new TextDecoder(encoding).decode(buffer.subarray(0, bytesRead));
+  const text = new TextDecoder(encoding).decode(buffer);
   const match = new RegExp(`^\\s*${head}\\s+([0-9a-fA-F]{64})(\\s|$)`).exec(text);
   if (!match) throw new WmallError("bad_config", `${path}: expected the line "${head}" and 64 hexadecimal digits`);
   return [hex.decode(match[1]), text.slice(match[0].length)];
@@ -83,7 +88,7 @@ export class Key {
       await file.writeFile(`${KEY_HEAD}\n${hex.encode(this.#seed)}\n${account}${previous}`);
       await file.sync();
     });
-    if (IS_POSIX) await withFile(dirname(path), "r", (directory) => directory.sync());
+    if (IS_POSIX) await withFile(process.getBuiltinModule("path").dirname(path), "r", (directory) => directory.sync());
   }
 
   /** Returns the signature of a message. */
@@ -114,12 +119,24 @@ export class MemberSecret {
 
   /** Reads a file that `wmall points secret` wrote. */
   static async load(path: string): Promise<MemberSecret> {
-    return new MemberSecret((await readSecret(path, "wmall member secret 1", false))[0]);
+    return new MemberSecret((await readSecret(path, MEMBER_HEAD, false))[0]);
   }
 
-  /** Returns what the chain sees of a member number. */
+  /** Reads the contents of such a file. */
+  static parse(file: Uint8Array): MemberSecret {
+    return new MemberSecret(parseSecret(file, MEMBER_HEAD, "the member secret")[0]);
+  }
+
+  /** Returns what the chain sees of a member number. As in imports, `1001.0`, `'1001` and `="1001"` are all `1001`. */
   member(number: string): Uint8Array {
-    if (!number.trim()) throw new WmallError("usage", "the member number is empty");
-    return blake3(utf8ToBytes(number.trim()), { key: this.#secret }).slice(0, 16);
+    const trim = (text: string): string => text.replace(/^\p{White_Space}+|\p{White_Space}+$/gu, "");
+    const bare = trim(trim(number).replace(/^="(.*)"$/s, "$1").replace(/^'/, ""));
+    return this.exactMember(bare.replace(/^(\d+)[.,]00?$/, "$1"));
+  }
+
+  /** Like `member`, for the text as it is. */
+  exactMember(number: string): Uint8Array {
+    if (!number) throw new WmallError("usage", "the member number is empty");
+    return blake3(utf8ToBytes(number), { key: this.#secret }).slice(0, 16);
   }
 }

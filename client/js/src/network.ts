@@ -1,13 +1,12 @@
 /** Fails over between validators. A negative response has no proof, so it needs F + 1 of them. */
 
-import { setTimeout as sleep } from "node:timers/promises";
 import { base64, hex } from "@scure/base";
 import { parseId } from "./addresses.js";
 import { decode } from "./codec.js";
 import { WmallError, asError, check } from "./errors.js";
 import type { Checkpoint, FinalReceipt } from "./generated.js";
 import { LightClient } from "./light.js";
-import { QUICK_CALL_MS, Validator, type Status } from "./rpc.js";
+import { DIRECT, QUICK_CALL_MS, Validator, sleep, type Status } from "./rpc.js";
 
 export const PAUSE_MS = 200;
 const BEHIND = ["", "negotiating", "updating", "diverged", "forked"];
@@ -32,6 +31,12 @@ export class Peer {
   /** Whether the node reports that it lacks the current state, or is a follower that reaches no validator. */
   get isBehind(): boolean {
     return BEHIND.includes(this.status.state) || (this.status.seat === null && this.status.connected === 0);
+  }
+
+  /** Returns the validator for a read without a proof, which must not go back in time either. */
+  get current(): Validator {
+    if (this.status.final_height < this.minHeight) throw new Lagging(this.validator);
+    return this.validator;
   }
 
   /** Verifies the ends of all epochs before `epoch`. */
@@ -92,11 +97,11 @@ export class Network {
   private preferred = 0;
   private readonly silentUntil = new Map<Validator, number>();
 
-  constructor(validators: string[], chainId: string, token: string | undefined) {
+  constructor(validators: string[], chainId: string, token: string | undefined, readonly transport = DIRECT) {
     if (!Array.isArray(validators) || validators.length === 0) {
       throw new WmallError("bad_config", "pass a list of the validators' RPC addresses");
     }
-    this.validators = validators.map((address) => new Validator(address, token));
+    this.validators = validators.map((address) => new Validator(address, token, transport));
     this.chain = parseId(chainId);
   }
 

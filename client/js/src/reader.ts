@@ -1,18 +1,17 @@
 /** Reads balances, assets, tables and histories, and verifies their proofs. */
 
-import { setTimeout as sleep } from "node:timers/promises";
 import { bytesToNumberBE, equalBytes } from "@noble/curves/utils.js";
 import { concatBytes, utf8ToBytes } from "@noble/hashes/utils.js";
 import { base64, hex } from "@scure/base";
 import { parseAccount, parseId } from "./addresses.js";
 import { decode, derive, encode } from "./codec.js";
 import { WmallError, check } from "./errors.js";
-import { TABLES, type Checkpoint, type PointsCard, type Tables, type Unsigned } from "./generated.js";
+import { TABLES, type BillsBill, type BillsPayment, type Checkpoint, type PointsCard, type Tables, type Unsigned } from "./generated.js";
 import type { MemberSecret } from "./keys.js";
 import { provenPage, provenValue } from "./merkle.js";
 import type { Network, Peer } from "./network.js";
 import { executed, transactionId, type Executed, type Place } from "./receipts.js";
-import { QUICK_CALL_MS } from "./rpc.js";
+import { QUICK_CALL_MS, sleep } from "./rpc.js";
 
 const PAGE = 100;
 const MAX_PARTIAL_PAGES = 100;
@@ -42,6 +41,15 @@ export interface Balance {
 export interface HistoryPage {
   entries: Executed[];
   next: Place;
+}
+
+/** Up to 100 entries, newest first. Their places have no position. */
+export interface ActivityPage {
+  entries: Executed[];
+  /** The `before` of the next page, or null on the last one. */
+  next: object | null;
+  /** The first block that the validator has indexed. */
+  firstIndexed: number;
 }
 
 export interface HistoryOptions {
@@ -121,6 +129,25 @@ async function readHistory(peer: Peer, subject: object, start: Place, verify: bo
 export class Reader {
   constructor(protected readonly network: Network) {}
 
+  /** The chain id. */
+  get chainId(): string {
+    return hex.encode(this.network.chain);
+  }
+
+  /** Returns the time by which transactions and bills expire, in milliseconds since the Unix epoch. */
+  now(): number {
+    return this.network.transport.now();
+  }
+
+  /** Whether no further block can have a time up to `ms`, as one validator reports it. An idle chain makes no blocks. */
+  async hasPassed(ms: number): Promise<boolean> {
+    return this.network.inquire(async (peer) => {
+      const { height, final_height, stalled_ms, connected, validators } = peer.status;
+      const isIdle = height === final_height && !stalled_ms && 3 * connected > 2 * validators;
+      return (isIdle && this.now() > ms + 30_000) || (await peer.checkpoint(await peer.validator.call("checkpoint", [null]))).time > ms;
+    });
+  }
+
   private async value(key: Uint8Array): Promise<Uint8Array | null> {
     return (await this.network.inquire((peer) => readValue(peer, key)))[0];
   }
@@ -182,29 +209,63 @@ export class Reader {
     return found.sort((one, other) => one.asset - other.asset);
   }
 
-  protected async member(points: AssetName, number: string, secret: MemberSecret): Promise<Uint8Array> {
+  /** Returns what the chain sees of a member number, after checking that the secret is the current one. */
+  async member(points: AssetName, number: string, secret: MemberSecret): Promise<Uint8Array> {
     const program = await this.tableEntry("points.programs", await this.merchant(points));
     if (program && equalBytes(program.fingerprint, secret.fingerprint)) return secret.member(number);
     throw new WmallError("usage", `this is not the member secret of ${points}; \`wmall points secret\` saves it`);
   }
 
+  private async cardPosition(points: AssetName, number: string, secret: MemberSecret): Promise<bigint> {
+    const customer = derive("table entry", encode("PointsCustomer", { member: await this.member(points, number, secret) }));
+    return (BigInt(await this.assetId(points)) << 96n) | bytesToNumberBE(customer.subarray(4, 16));
+  }
+
+  /** Returns the units of a member number's awards that are still pending, proven. */
+  async pendingPoints(points: AssetName, number: string, secret: MemberSecret): Promise<bigint> {
+    return (await this.tableEntry("points.pending-units", await this.cardPosition(points, number, secret))) ?? 0n;
+  }
+
+  /** Returns the payment of a bill once it is proven final. `party` is the merchant or the payer. Null has no proof. */
+  async billPayment({ merchant, reference, units, in_points }: BillsBill, party = merchant): Promise<BillsPayment | null> {
+    const bill = { merchant, reference, units, in_points };
+    return (await this.query("bills", { payment: { bill, party } })) ? this.tableEntry("bills.payments", bill) : null;
+  }
+
+  /** Returns an account's newest transactions and scheduled actions, as one validator reports them. */
+  async activity(account: string, before: object | null = null, limit = PAGE): Promise<ActivityPage> {
+    const feed = { account: hex.encode(parseAccount(account)) };
+    return this.network.inquire(async ({ current }) => {
+      const page = await current.call("activity", [feed, { before }, limit], 2 * QUICK_CALL_MS);
+      const entries = page.entries.map(({ height, time_ms, receipt, transaction }) =>
+        executed(decode("Receipt", base64.decode(receipt)), { height, position: 0 }, time_ms, unsignedOf(transaction)),
+      );
+      return { entries, next: page.next, firstIndexed: page.first_indexed };
+    });
+  }
+
   /** Returns the balance, debt and link of a member number, proven. */
   async card(points: AssetName, number: string, secret: MemberSecret): Promise<PointsCard> {
-    const [asset, member] = [await this.assetId(points), await this.member(points, number, secret)];
-    const customer = derive("table entry", encode("PointsCustomer", { member })).subarray(4, 16);
-    const card = await this.tableEntry("points.cards", (BigInt(asset) << 96n) | bytesToNumberBE(customer));
+    const card = await this.tableEntry("points.cards", await this.cardPosition(points, number, secret));
     return card ?? { balance: 0n, debt: 0n, account: null, forwarded: 0n, offered: null };
+  }
+
+  /** Returns a module's parameter, such as "reserve.withdrawal_fee_bps". It has no proof. */
+  async parameter(name: string): Promise<bigint> {
+    const found = (await this.network.inquire((peer) => peer.validator.call("moduleParameters", []))).find((one) => one.name === name);
+    if (!found) throw new WmallError("not_found", `there is no parameter "${name}"`);
+    return BigInt(found.value);
   }
 
   /** Runs a module's query at one validator. The response is JSON, and has no proof. */
   async query(module: string, query: unknown): Promise<unknown> {
-    return this.network.inquire((peer) => peer.validator.call("query", [module, query]));
+    return this.network.inquire((peer) => peer.current.call("query", [module, query]));
   }
 
   /** Returns the units that a conversion would yield now. The figure has no proof. */
   async quote(sell: AssetName, buy: AssetName, units: bigint): Promise<bigint> {
     const [from, to] = [await this.merchant(sell), await this.merchant(buy)];
-    const quoted = await this.query("exchange", { quote: { from, to, units, at_ms: Date.now() } });
+    const quoted = await this.query("exchange", { quote: { from, to, units, at_ms: this.now() } });
     if (typeof quoted === "string" && /^\d{1,20}$/.test(quoted)) return BigInt(quoted);
     throw new WmallError("not_found", "there is no quote: a merchant has no rate, or the quantity is too large");
   }
@@ -218,7 +279,7 @@ export class Reader {
 
   /** Returns a page of products as JSON, with `offers` and the `next` value for `from`. It has no proof. */
   async search(text = "", filter: { category?: string; merchant?: string; from?: number } = {}): Promise<unknown> {
-    return this.query("mall", { search: { text, ...filter, at_ms: Date.now() } });
+    return this.query("mall", { search: { text, ...filter, at_ms: this.now() } });
   }
 
   /** Returns an order of the mall and its lines, proven. */

@@ -79,7 +79,7 @@ export function distinct(keys: Key[]): Key[] {
 function isRepeat(events: DecodedEvent[]): boolean {
   const entries = events.flatMap((event) => ("points" in event ? [event.points] : []));
   const isRepeatedEntry = entries.length > 0 && entries.every((entry) => "repeated" in entry);
-  return isRepeatedEntry || events.some((event) => "payments" in event && "repeated" in event.payments);
+  return isRepeatedEntry || events.some((event) => "repeated" in ("payments" in event ? event.payments : "bills" in event ? event.bills : {}));
 }
 
 /** Decodes a receipt and its transaction. */

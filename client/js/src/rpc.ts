@@ -28,6 +28,10 @@ export interface Status {
   state: string;
   epoch: number;
   block_time_ms: number;
+  stalled_ms?: number;
+  height: number;
+  final_height: number;
+  validators: number;
 }
 
 /** The results of the methods that the SDK calls, if the validator is correct. */
@@ -38,7 +42,14 @@ interface Results {
   stateProof: Proof;
   accountPage: Proof;
   account: { nonces: number[] };
-  estimate: { fee_text: string };
+  estimate: { fee_text: string; code: number };
+  moduleParameters: { name: string; value: number | string }[];
+  parameters: { fees: Record<"asset" | "base" | "per_byte" | "per_leaf", number> };
+  activity: {
+    entries: { height: number; time_ms: number; transaction: string | null; receipt: string }[];
+    next: { height: number; index: number } | null;
+    first_indexed: number;
+  };
   submit: { refused: string | null; code: string | null; retry_after_ms: number | null }[];
   wait: { proof: string };
   transaction: { proof: string | null; transaction: string | null };
@@ -50,11 +61,34 @@ interface Results {
 async function readBounded(response: Response): Promise<string> {
   const decoder = new TextDecoder();
   let text = "";
-  for await (const chunk of response.body ?? []) {
-    text += decoder.decode(chunk, { stream: true });
-    if (text.length > MAX_RESPONSE) throw new Error("the response is too large");
+  // Safari cannot iterate over a stream.
+  const reader = response.body?.getReader();
+  for (let chunk = await reader?.read(); chunk?.value; chunk = await reader?.read()) {
+    text += decoder.decode(chunk.value, { stream: true });
+    if (text.length <= MAX_RESPONSE) continue;
+    await reader?.cancel();
+    throw new Error("the response is too large");
   }
   return text;
+}
+
+/** Replaces the platform's `fetch` and clock. */
+export interface Transport {
+  fetch(url: string, request: RequestInit): Promise<Response>;
+  /** Milliseconds since the Unix epoch. */
+  now(): number;
+}
+
+export const DIRECT: Transport = { fetch: (url, request) => fetch(url, request), now: () => Date.now() };
+
+export const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
+
+function isHttp(url: string): boolean {
+  try {
+    return /^https?:$/.test(new URL(url).protocol);
+  } catch {
+    return false;
+  }
 }
 
 /** The RPC endpoint of a validator. */
@@ -63,10 +97,10 @@ export class Validator {
   readonly #url: string;
   readonly #headers: Record<string, string> = { "content-type": "application/json" };
 
-  constructor(address: string, token: string | undefined) {
+  constructor(address: string, token: string | undefined, private readonly transport = DIRECT) {
     this.address = address.trim();
     this.#url = address.includes("://") ? this.address : `${token ? "https" : "http"}://${this.address}`;
-    if (!URL.canParse(this.#url) || !/^https?:/i.test(this.#url)) {
+    if (!isHttp(this.#url)) {
       throw new WmallError("bad_config", `"${address}" is not HOST:PORT or an http or https URL`);
     }
     if (token) {
@@ -83,7 +117,7 @@ export class Validator {
     const body = JSON.stringify(request, (_, value: unknown) => (typeof value === "bigint" ? String(value) : value));
     try {
       const signal = AbortSignal.timeout(timeoutMs);
-      const response = await fetch(this.#url, { method: "POST", headers: this.#headers, body, signal, redirect: "error" });
+      const response = await this.transport.fetch(this.#url, { method: "POST", headers: this.#headers, body, signal, redirect: "error" });
       const text = await readBounded(response);
       if (response.status === 401) throw new WmallError("denied", `${this.address} rejected this client's access token`);
       if (response.status !== 200) throw new Error(`HTTP status ${response.status}`);

@@ -6,9 +6,9 @@
  * the validator that sent it still has the signed transaction.
  */
 
-import { createHmac, randomBytes, randomInt } from "node:crypto";
-import { setTimeout as sleep } from "node:timers/promises";
 import { equalBytes } from "@noble/curves/utils.js";
+import { blake3 } from "@noble/hashes/blake3.js";
+import { randomBytes } from "@noble/hashes/utils.js";
 import { base64, hex } from "@scure/base";
 import { parseAccount } from "./addresses.js";
 import { decode, derive } from "./codec.js";
@@ -19,7 +19,7 @@ import { listRoot } from "./merkle.js";
 import { Lagging, PAUSE_MS, Witnesses, type Network, type Peer } from "./network.js";
 import { readValue, stateKey } from "./reader.js";
 import { distinct, encodeTransaction, executed, transactionId, type Executed } from "./receipts.js";
-import { QUICK_CALL_MS } from "./rpc.js";
+import { QUICK_CALL_MS, sleep, type Validator } from "./rpc.js";
 
 const VALID_MS = 120_000;
 const MAX_VALID_MS = 86_400_000;
@@ -41,7 +41,7 @@ export function nextSlot(): number {
   let slot = counter++ % SLOTS;
   for (let round = 0; round < 10; round++) {
     const right = slot & 0xff;
-    const mask = createHmac("sha256", slotKey).update(Uint8Array.of(round, right)).digest().readUInt8(0);
+    const [mask] = blake3(Uint8Array.of(round, right), { key: slotKey });
     slot = (right << 8) | ((slot >> 8) ^ mask);
   }
   return slot;
@@ -55,31 +55,49 @@ interface Attempt {
   anchor: CertifiedCheckpoint | null;
 }
 
-async function prepare({ validator, status }: Peer, chain: Uint8Array, keys: Key[], body: Body): Promise<Attempt> {
-  const latest = await validator.call("checkpoint", [null]).catch(() => null);
-  const anchor = latest ? decode("CertifiedCheckpoint", base64.decode(latest)) : null;
-  const [lane, now] = [randomInt(LANES), Date.now()];
-  const nonce = (await validator.call("account", [keys[0].address, null])).nonces[lane];
-  check(Number.isSafeInteger(nonce) && nonce >= 0, "the nonce is out of range");
-  const earliest = Math.min(Math.max(now, status.block_time_ms), now + MAX_VALID_MS) + VALID_MS;
-  const unsigned: Unsigned = {
-    version: 1,
-    chain,
-    sender: keys[0].address,
-    lane,
-    nonce: BigInt(nonce),
-    valid_until_ms: BigInt(earliest + ((nextSlot() + SLOTS - (earliest % SLOTS)) % SLOTS)),
-    max_fee: 0n,
-    fee_payer: keys[1]?.address ?? null,
-    signatures: distinct(keys).length,
-    body,
-  };
+/** The keys that sign besides the sender's. */
+export interface Signers {
+  /** Pays the fee, and lends its permit or allowance. */
+  sponsor?: Key;
+  /** Agrees to be debited, as the other party of a swap does. */
+  cosigner?: Key;
+}
+
+/** An action with its keys. The first key is the sender's. */
+export interface Request {
+  keys: Key[];
+  payer: string | null;
+  body: Body;
+}
+
+export function request(key: Key, body: Body, { sponsor, cosigner }: Signers): Request {
+  const payer = sponsor?.address === key.address ? undefined : sponsor;
+  return { keys: [key, payer, cosigner].filter((signer) => signer !== undefined), payer: payer?.address ?? null, body };
+}
+
+/** Returns the transaction without its nonce and expiry time, and the result code that it would have now. */
+export async function estimate(validator: Validator, chain: Uint8Array, { keys, payer, body }: Request): Promise<[Unsigned, number]> {
+  const parties = { sender: keys[0].address, fee_payer: payer, signatures: distinct(keys).length };
+  const unsigned: Unsigned = { version: 1, chain, ...parties, lane: 0, nonce: 0n, valid_until_ms: 0n, max_fee: 0n, body };
   const draft = encodeTransaction(unsigned, keys, { draft: true });
   if (draft.length > MAX_TRANSACTION) {
     throw new WmallError("usage", `the transaction has ${draft.length} bytes, but the limit is ${MAX_TRANSACTION}`);
   }
-  const { fee_text } = await validator.call("estimate", [base64.encode(draft)]);
-  unsigned.max_fee = BigInt.asUintN(64, 2n * BigInt(fee_text));
+  const { fee_text, code } = await validator.call("estimate", [base64.encode(draft)]);
+  return [{ ...unsigned, max_fee: BigInt.asUintN(64, 2n * BigInt(fee_text)) }, code];
+}
+
+async function prepare({ validator, status }: Peer, { chain, transport }: Network, wanted: Request): Promise<Attempt> {
+  const { keys } = wanted;
+  const latest = await validator.call("checkpoint", [null]).catch(() => null);
+  const anchor = latest ? decode("CertifiedCheckpoint", base64.decode(latest)) : null;
+  const lane = randomBytes(1)[0] % LANES;
+  const now = transport.now();
+  const nonce = (await validator.call("account", [keys[0].address, null])).nonces[lane];
+  check(Number.isSafeInteger(nonce) && nonce >= 0, "the nonce is out of range");
+  const earliest = Math.min(Math.max(now, status.block_time_ms), now + MAX_VALID_MS) + VALID_MS;
+  const valid_until_ms = BigInt(earliest + ((nextSlot() + SLOTS - (earliest % SLOTS)) % SLOTS));
+  const unsigned = { ...(await estimate(validator, chain, wanted))[0], lane, nonce: BigInt(nonce), valid_until_ms };
   return { unsigned, encoded: base64.encode(encodeTransaction(unsigned, keys)), id: transactionId(unsigned), anchor };
 }
 
@@ -202,11 +220,11 @@ class Delivery {
   }
 }
 
-/** Signs and sends `body` for the first key's account. A second key pays the fee. */
-export async function execute(network: Network, keys: Key[], body: Body, timeoutMs: number): Promise<Executed> {
-  const [deadline, [home]] = [performance.now() + timeoutMs, parseAccount(keys[0].address)];
+/** Signs and sends an action. */
+export async function execute(network: Network, wanted: Request, timeoutMs: number): Promise<Executed> {
+  const [deadline, [home]] = [performance.now() + timeoutMs, parseAccount(wanted.keys[0].address)];
   do {
-    const attempt = await network.inquire((peer) => prepare(peer, network.chain, keys, body), network.responsive(home));
+    const attempt = await network.inquire((peer) => prepare(peer, network, wanted), network.responsive(home));
     const outcome = await new Delivery(attempt).run(network, network.responsive(home), deadline);
     if (outcome) return outcome;
   } while (performance.now() < deadline);

@@ -11,7 +11,7 @@ let heard = new Date();
 function showSilence(isSilent) {
   document.body.classList.toggle("stale", isSilent);
   if (isSilent && silence.hidden) {
-    silence.textContent = `◆ No answer since ${heard.toLocaleTimeString()}: this is the state of then.`;
+    silence.textContent = `◆ ${silence.dataset.text ?? "No answer since {}: this is the state of then."}`.replace("{}", heard.toLocaleTimeString());
   }
   silence.hidden = !isSilent;
 }
@@ -27,10 +27,18 @@ function replace(shown, section) {
   });
 }
 
+function showLocalTimes(page) {
+  for (const cell of page.querySelectorAll("[data-ms]")) {
+    const time = new Date(Number(cell.dataset.ms));
+    if (!isNaN(time)) cell.textContent = time.toLocaleString(undefined, { hourCycle: "h23" });
+  }
+}
+
 function show(html) {
   heard = new Date();
   showSilence(false);
   const news = new DOMParser().parseFromString(html, "text/html");
+  showLocalTimes(news);
   for (const section of news.querySelectorAll("section[id], [data-part]")) {
     const shown = document.getElementById(section.id);
     if (shown && !shown.isEqualNode(section)) replace(shown, section);
@@ -52,6 +60,7 @@ async function poll() {
   setTimeout(poll, POLL_MS);
 }
 
+showLocalTimes(document);
 if (main?.dataset.live) {
   const source = new EventSource(main.dataset.live);
   let timer = setTimeout(showSilence, SILENT_AFTER_MS, true);

@@ -16,6 +16,7 @@ pub struct Cell {
     pub(crate) class: &'static str,
     pub(crate) href: Option<String>,
     pub(crate) value: Value,
+    pub(crate) image: Option<String>,
 }
 
 impl Cell {
@@ -33,6 +34,12 @@ impl Cell {
     #[must_use]
     pub fn link(self, href: impl Into<String>) -> Self {
         Self { href: Some(href.into()), ..self }
+    }
+
+    /// Shows a small image of the same site before the text.
+    #[must_use]
+    pub fn image(self, image: Option<String>) -> Self {
+        Self { image, ..self }
     }
 
     /// Sets the CSS classes, such as `number`, `id`, `badge` or `danger`.
@@ -144,6 +151,7 @@ pub struct Document {
     tabs: Vec<(&'static str, String)>,
     sections: Vec<Section>,
     is_live: bool,
+    data: Vec<Block>,
 }
 
 /// What surrounds the content of every page of a site.
@@ -169,21 +177,38 @@ pub struct Frame<'a> {
     pub json: Option<String>,
 }
 
+/// The language of a page's own words.
+#[derive(Debug, Clone, Copy)]
+pub struct Language {
+    /// Its tag, such as `zh-Hans`.
+    pub tag: &'static str,
+    /// Translates an English title, label or paragraph. The texts of cells never pass through it.
+    pub translate: fn(&str) -> &str,
+}
+
 #[derive(Template)]
 #[template(path = "document.html")]
 struct Page<'a> {
     frame: &'a Frame<'a>,
     document: &'a Document,
+    language: Option<Language>,
 }
 
 impl Page<'_> {
+    fn t<'t>(&self, text: &'t str) -> &'t str {
+        self.language.map_or(text, |language| (language.translate)(text))
+    }
+
     fn label(&self, key: &str) -> String {
         let words = key.split('_').map(|word| match word {
             "point" | "wmall" | "csv" | "json" | "cid" | "sku" => word.to_uppercase(),
             word => word.into(),
         });
         let text = Vec::from_iter(words).join(" ");
-        text.chars().take(1).flat_map(char::to_uppercase).chain(text.chars().skip(1)).collect()
+        self.t(&String::from_iter(
+            text.chars().take(1).flat_map(char::to_uppercase).chain(text.chars().skip(1)),
+        ))
+        .into()
     }
 
     /// A column of numbers has its heading on the right, like its cells.
@@ -244,13 +269,29 @@ impl Document {
 
     /// Renders the page. All texts are escaped.
     pub fn html(&self, frame: &Frame<'_>) -> String {
-        render(&Page { frame, document: self })
+        render(&Page { frame, document: self, language: None })
+    }
+
+    /// Like [`Self::html`], in the reader's language and time zone.
+    pub fn html_in(&self, frame: &Frame<'_>, language: Language) -> String {
+        render(&Page { frame, document: self, language: Some(language) })
+    }
+
+    /// Adds a block that only JSON has. It replaces an earlier one with the same key there.
+    #[must_use]
+    pub fn with_data(mut self, block: Block) -> Self {
+        self.data.push(block);
+        self
     }
 
     /// Returns the page's values as one JSON object.
     pub fn json(&self) -> Value {
         let mut all = Map::from_iter([("title".into(), json!(self.title))]);
-        self.sections.iter().flat_map(|section| &section.blocks).for_each(|block| block.add_to(&mut all));
+        self.sections
+            .iter()
+            .flat_map(|section| &section.blocks)
+            .chain(&self.data)
+            .for_each(|block| block.add_to(&mut all));
         Value::Object(all)
     }
 }

@@ -10,7 +10,7 @@ use askama::Template;
 use time::OffsetDateTime;
 use time::macros::format_description;
 
-pub use self::document::{Block, Card, Cell, Document, Frame};
+pub use self::document::{Block, Card, Cell, Document, Frame, Language};
 pub use self::form::{Field, Form};
 pub use self::plot::{Plot, Shape};
 

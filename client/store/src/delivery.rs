@@ -61,6 +61,22 @@ impl AddressFile {
         let file = Self { buyer, bucket: bucket.into(), bytes };
         object(&buyer, &file).map(|_| file)
     }
+
+    /// Accepts a ciphertext that a buyer has sealed elsewhere.
+    ///
+    /// # Errors
+    ///
+    /// `BadRequest` unless it is the one that `delivery` cites, and no longer than an address.
+    pub fn cited(buyer: AccountId, delivery: &impl Citation, bytes: Vec<u8>) -> Result<Self, ClientError> {
+        if bytes.len() > MAX_ADDRESS + hpke::OVERHEAD || blake3::hash(&bytes) != delivery.digest() {
+            return Err(error(
+                ErrorCode::BadRequest,
+                "this is not the address that the order cites",
+                "send that ciphertext",
+            ));
+        }
+        Ok(Self { buyer, bucket: delivery.bucket().into(), bytes })
+    }
 }
 
 impl Citation for AddressFile {

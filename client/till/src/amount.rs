@@ -7,7 +7,26 @@ const DECIMALS: usize = 9;
 const MAX_DIGITS: usize = 18;
 /// Maximum points of one sale. A barcode in the amount's column exceeds it.
 const MAX_POINTS: i64 = 1_000_000_000;
-const CURRENCY_SIGNS: &str = "$£€¥₹₩₽₺₴₪฿￥元円";
+const CURRENCY_SIGNS: &str = "$£€¥₹₩₽₺₴₪฿￥元円원圆圓₫₱₦＄￡";
+/// Currencies that are written with letters. A list keeps `5k` and `5 kg` from passing as amounts.
+const CURRENCY_WORDS: [&str; 16] = [
+    "kr",
+    "zł",
+    "kč",
+    "ft",
+    "lei",
+    "rp",
+    "rm",
+    "rs",
+    "fr",
+    "r",
+    "rmb",
+    "руб",
+    "人民币",
+    "港元",
+    "¥元",
+    "￥元",
+];
 
 /// The character between the whole part of a number and its fraction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,8 +61,21 @@ pub(crate) struct Written<'a> {
 impl<'a> Written<'a> {
     /// Returns `None` if anything around the digits is not one sign and one currency.
     pub(crate) fn of(text: &'a str) -> Option<Self> {
-        let start = text.find(|c: char| c.is_ascii_digit() || c == '.' || c == ',')?;
-        let end = text.rfind(|c: char| c.is_ascii_digit() || c == '.')? + 1;
+        // The full stop in `kr.` belongs to the currency.
+        let is_abbreviation = |at: usize| {
+            CURRENCY_WORDS.iter().any(|word| {
+                text[..at].to_lowercase().trim_start_matches(|c: char| !c.is_alphabetic()) == *word
+            })
+        };
+        let is_number = |&(at, c): &(usize, char)| {
+            c.is_ascii_digit()
+                || c == '.' && !(text[..at].ends_with(char::is_alphabetic) && is_abbreviation(at))
+        };
+        if text.len() > 128 {
+            return None;
+        }
+        let start = text.char_indices().find(|found| is_number(found) || found.1 == ',')?.0;
+        let end = text.char_indices().rfind(is_number)?.0 + 1;
         let around: String = [&text[..start], text.get(end..)?].concat().split_whitespace().collect();
         let (signs, currency): (String, String) =
             around.chars().partition(|c| "+-\u{2212}\u{2013}()".contains(*c));
@@ -58,7 +90,18 @@ impl<'a> Written<'a> {
             _ => return None,
         };
         let is_code = currency.len() == 3 && currency.bytes().all(|byte| byte.is_ascii_uppercase());
-        let is_currency = is_code || currency.chars().count() <= 1 && CURRENCY_SIGNS.contains(&currency);
+        let currency = currency.trim_end_matches('.').to_string();
+        let is_country =
+            |letters: &str| letters.len() <= 3 && letters.bytes().all(|byte| byte.is_ascii_uppercase());
+        let is_currency = is_code
+            || currency.strip_suffix(['$', '¥', '£']).is_some_and(is_country)
+            || CURRENCY_WORDS.contains(&currency.to_lowercase().as_str())
+            || currency.chars().count() <= 1 && CURRENCY_SIGNS.contains(&currency);
+        let currency = if ["元", "￥", "¥元", "￥元"].contains(&currency.as_str()) {
+            "¥".into()
+        } else {
+            currency
+        };
         is_currency.then_some(Self { is_negative, number: text.get(start..end)?, currency })
     }
 
@@ -96,6 +139,14 @@ impl<'a> Written<'a> {
 pub(crate) fn plain(text: &str) -> Option<i128> {
     let is_plain = text.bytes().all(|byte| byte.is_ascii_digit() || b".-".contains(&byte));
     Written::of(text).filter(|_| is_plain)?.value(DecimalMark::Point)
+}
+
+/// Writes a value with a decimal point, and without trailing zeros.
+pub(crate) fn show(value: i128) -> String {
+    let digits = format!("{:010}", value.unsigned_abs());
+    let (whole, fraction) = digits.split_at(digits.len() - DECIMALS);
+    let sign = if value < 0 { "-" } else { "" };
+    format!("{sign}{whole}.{fraction}").trim_end_matches('0').trim_end_matches('.').into()
 }
 
 /// The amount of money that earns one point.

@@ -1,37 +1,39 @@
 //! Receives sales by webhook, and sends them to the ledger.
 //!
-//! Request handlers append to the queue, and one task removes from its front. A sale is acknowledged once it is on
+//! Request handlers append to the queue, and one task removes from it. A sale is acknowledged once it is on
 //! disk, and deleted once its transaction is final, so the process may be killed at any time.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use aws_lc_rs::hmac;
 use axum::body::Bytes;
 use axum::extract::{DefaultBodyLimit, State};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::serve::Listener;
-use data_encoding::HEXLOWER_PERMISSIVE;
 use serde_json::{Value, json};
 use tokio::sync::Notify;
-use wmall_chain_runtime::Code;
 use wmall_chain_runtime::points::MAX_ENTRIES;
-use wmall_client::RecordError;
 use wmall_runtime::Bounded;
 use wmall_runtime::tls::TlsFiles;
 
-use crate::amount::{Per, plain};
-use crate::queue::{Pushed, Queue, Queued};
-use crate::sale::{Till, member_number, reference};
+use crate::amount::Per;
+use crate::notices::{Failure, Notifier};
+use crate::profile::Profile;
+use crate::queue::{self, Pushed, Queue, Queued};
+use crate::till::{self, DAILY_LIMIT, Till};
+use crate::webhook::Webhook;
 
-const MAX_BODY: usize = 16 << 10;
+const MAX_BODY: usize = 1 << 20;
 /// The number of connections, and the lifetime of each.
 const CONNECTIONS: (usize, Duration) = (256, Duration::from_secs(120));
+const RECORD: &str = "record the queued sales";
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
 const MAX_PAUSE: Duration = Duration::from_secs(15);
 
@@ -49,103 +51,111 @@ pub struct ConnectorOptions {
     pub per: Per,
 }
 
+/// The merchant's system at the other end of a [`Connector`].
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct Source {
+    /// How its webhooks are signed and read.
+    pub profile: Profile,
+    /// The URL that it calls, if its signatures cover that.
+    pub public_url: Option<String>,
+    /// The URL that is told of redemptions and conversions.
+    pub notify_url: Option<String>,
+    /// A file with one member number per line, by which notices name members.
+    pub members: Option<PathBuf>,
+}
+
 struct Shared {
     till: Till,
-    per: Per,
-    signing_key: hmac::Key,
-    queue: Mutex<Queue>,
+    webhook: Webhook,
+    queue: Arc<Mutex<Queue<Queued>>>,
     has_sales: Notify,
-    /// Why the last attempt to store a sale failed, and why the last attempt to send did.
-    errors: Mutex<[Option<String>; 2]>,
+    notifier: Option<Notifier>,
+    /// Why the last attempt at each task failed.
+    errors: Mutex<BTreeMap<&'static str, String>>,
 }
 
 impl Shared {
-    /// Runs `work` on a thread that may block.
-    async fn with_queue<T: Send + 'static>(
-        self: &Arc<Self>,
-        work: impl FnOnce(&mut Queue) -> io::Result<T> + Send + 'static,
-    ) -> io::Result<T> {
-        let shared = self.clone();
-        tokio::task::spawn_blocking(move || {
-            work(&mut shared.queue.lock().unwrap_or_else(PoisonError::into_inner))
-        })
-        .await?
-    }
-
-    fn errors(&self) -> std::sync::MutexGuard<'_, [Option<String>; 2]> {
-        self.errors.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn is_signed(&self, headers: &HeaderMap, body: &[u8]) -> bool {
-        let hex =
-            headers.get("x-wmall-signature").and_then(|value| value.as_bytes().strip_prefix(b"sha256="));
-        let tag = hex.and_then(|hex| HEXLOWER_PERMISSIVE.decode(hex).ok());
-        tag.is_some_and(|tag| hmac::verify(&self.signing_key, body, &tag).is_ok())
-    }
-
-    /// Returns the sale in a request, or `None` if it has no member or no points.
-    fn parse(&self, body: &[u8]) -> Result<Option<Queued>, String> {
-        let body: Value =
-            serde_json::from_slice(body).map_err(|error| format!("the body is not JSON: {error}"))?;
-        let field = |name: &str| match body.get(name) {
-            Some(Value::String(text)) => Ok(text.clone()),
-            Some(Value::Number(number)) => Ok(number.to_string()),
-            Some(Value::Null) => Ok(String::new()),
-            _ => Err(format!("the body must be an object whose {name:?} is a string or a number")),
-        };
-        let (text, member, amount) = (field("reference")?, field("member")?, field("amount")?);
-        let amount =
-            plain(amount.trim()).ok_or("the amount must be a number with a decimal point, such as 12.50")?;
-        let (reference, points) = (reference(&text)?.into(), self.per.points(amount)?);
-        let member = member_number(&member)?.filter(|_| points != 0);
-        Ok(member.map(|member| Queued { reference, member: self.till.secret.member(member), points }))
-    }
-
-    /// Sends up to `size` of the oldest sales, and returns the size of the next batch. Waits if there are none.
-    async fn send(self: &Arc<Self>, size: usize) -> Result<usize, Box<dyn std::error::Error + Send + Sync>> {
-        let sales = self.with_queue(move |queue| queue.front(size)).await?;
-        let entries = Vec::from_iter(
-            sales.into_iter().map(|sale| self.till.entry(sale.reference, sale.member, sale.points)),
-        );
-        let count = entries.len();
-        if count == 0 {
-            self.errors()[1] = None;
-            self.has_sales.notified().await;
-            return Ok(MAX_ENTRIES);
-        }
-        let (index, error) = match self.till.record(&entries).await {
-            Ok(_) => {
-                return Ok(self
-                    .with_queue(move |queue| queue.pop(count))
-                    .await
-                    .map(|()| MAX_ENTRIES.min(2 * size))?);
+    fn report(&self, task: &'static str, error: Option<&dyn std::fmt::Display>) {
+        let mut errors = self.errors.lock().unwrap_or_else(PoisonError::into_inner);
+        match error {
+            Some(error) => {
+                tracing::warn!(%error, "cannot {task}");
+                errors.insert(task, format!("cannot {task}: {error}"))
             }
-            Err(error @ RecordError::Conflict(index)) => (index, error),
-            // A smaller batch isolates a bad sale, or fits the rest of a daily limit.
-            Err(RecordError::Rejected { .. }) if count > 1 => return Ok(count / 2),
-            Err(error @ RecordError::Rejected { code, .. })
-                if [Code::OutOfBounds as u16, Code::Overflow as u16].contains(&code) =>
-            {
-                (0, error)
-            }
-            Err(error) => return Err(error.into()),
+            None => errors.remove(task),
         };
-        self.with_queue(move |queue| queue.reject(index, &error.to_string())).await?;
-        Ok(size)
     }
 
-    async fn send_forever(self: Arc<Self>) -> std::convert::Infallible {
-        let (mut size, mut pause) = (MAX_ENTRIES, FIRST_PAUSE);
+    /// Sends the next batch, or waits for a sale. Sales beyond the daily limit stay queued, with everything later about
+    /// them, while the rest of the queue is sent.
+    async fn send(&self) -> Result<(), Failure> {
+        let mut postponed = BTreeSet::new();
+        let mut kept = 0;
         loop {
-            match self.send(size).await {
-                Ok(next) => (size, pause, self.errors()[1]) = (next, FIRST_PAUSE, None),
-                Err(error) => {
-                    tracing::warn!(%error, "cannot record the queued sales; retrying");
-                    self.errors()[1] = Some(error.to_string());
-                    tokio::time::sleep(pause).await;
-                    pause = MAX_PAUSE.min(pause * 2);
+            let waiting = queue::with(&self.queue, move |queue| queue.read(kept, MAX_ENTRIES)).await?;
+            let is_postponed = |sale: &&Queued| postponed.contains(sale.subject());
+            if let count @ 1.. = waiting.iter().take_while(is_postponed).count() {
+                kept += count;
+                continue;
+            }
+            let count = (0..waiting.len())
+                .take_while(|at| !is_postponed(&&waiting[*at]) && till::fits(&waiting[..*at], &waiting[*at]))
+                .count();
+            let rejected = BTreeMap::from_iter(self.till.record(&waiting[..count]).await?.rejected);
+            let kept_before = kept;
+            for (index, sale) in waiting[..count].iter().enumerate() {
+                match rejected.get(&index) {
+                    Some(&DAILY_LIMIT) => {
+                        postponed.insert(sale.subject().to_string());
+                        kept += 1;
+                    }
+                    Some(code) => {
+                        let reason = till::reason(&sale.reference, *code);
+                        queue::with(&self.queue, move |queue| queue.reject(kept, &reason)).await?;
+                    }
+                    None => queue::with(&self.queue, move |queue| queue.remove(kept)).await?,
                 }
             }
+            match kept {
+                0 => break,
+                // If a whole batch exceeds the limit, the limit is used up.
+                _ if count == 0 || kept - kept_before == MAX_ENTRIES => {
+                    return Err(wmall_chain_runtime::explain(DAILY_LIMIT).into());
+                }
+                _ => {}
+            }
+        }
+        if queue::with(&self.queue, |queue| Ok(queue.len())).await? == 0 {
+            self.report(RECORD, None);
+            self.has_sales.notified().await;
+        }
+        Ok(())
+    }
+
+    async fn repeat<F: Future<Output = Result<(), Failure>>>(
+        &self,
+        task: &'static str,
+        step: impl Fn() -> F,
+    ) -> Infallible {
+        let mut pause = FIRST_PAUSE;
+        loop {
+            let error = step().await.err();
+            self.report(task, error.as_ref().map(|error| error as _));
+            if error.is_none() {
+                pause = FIRST_PAUSE;
+                continue;
+            }
+            tokio::time::sleep(pause).await;
+            pause = MAX_PAUSE.min(pause * 2);
+        }
+    }
+
+    async fn notify(&self) -> Infallible {
+        let Some(notifier) = &self.notifier else { return std::future::pending().await };
+        tokio::select! {
+            never = self.repeat("read redemptions", || notifier.collect(&self.till)) => never,
+            never = self.repeat("post notices", || notifier.post(&self.till)) => never,
         }
     }
 }
@@ -159,20 +169,29 @@ fn fail(status: StatusCode, code: &str, reason: &str) -> Response {
 }
 
 async fn receive(State(shared): State<Arc<Shared>>, headers: HeaderMap, body: Bytes) -> Response {
-    if !shared.is_signed(&headers, &body) {
-        let reason = "send `X-Wmall-Signature: sha256=HEX` with the HMAC-SHA256 of the body";
-        return fail(StatusCode::UNAUTHORIZED, "denied", reason);
+    let skipped = || respond(StatusCode::OK, &json!({ "status": "skipped", "points": "0" }));
+    if shared.webhook.is_ping(&body) {
+        return skipped();
     }
-    let sale = match shared.parse(&body) {
-        Ok(Some(sale)) => sale,
-        Ok(None) => return respond(StatusCode::OK, &json!({ "status": "skipped", "points": "0" })),
-        Err(reason) => return fail(StatusCode::BAD_REQUEST, "invalid", &reason),
+    if let Err(reason) = shared.webhook.authenticate(&headers, &body) {
+        return fail(StatusCode::UNAUTHORIZED, "denied", &reason);
+    }
+    let sale = match shared.webhook.parse(&body) {
+        Ok(Some(sale)) => shared.till.hashed(sale),
+        Ok(None) => return skipped(),
+        Err(reason) => {
+            // A hosted till does not show the response to its merchant.
+            tracing::warn!(reason, "a signed webhook is invalid");
+            return fail(StatusCode::BAD_REQUEST, "invalid", &reason);
+        }
     };
+    let points = sale.points.to_string();
     // The notification is sent from the blocking thread, because a closed connection cancels this handler.
-    let (points, sender) = (sale.points.to_string(), shared.clone());
+    let sender = shared.clone();
     let pushed =
-        shared.with_queue(move |queue| queue.push(&sale).inspect(|_| sender.has_sales.notify_one())).await;
-    shared.errors()[0] = pushed.as_ref().err().map(|error| format!("cannot store a sale: {error}"));
+        queue::with(&shared.queue, move |queue| queue.push(&sale).inspect(|_| sender.has_sales.notify_one()))
+            .await;
+    shared.report("store a sale", pushed.as_ref().err().map(|error| error as _));
     match pushed {
         Ok(Pushed::Stored) => respond(StatusCode::ACCEPTED, &json!({ "status": "queued", "points": points })),
         Ok(Pushed::Conflict) => fail(
@@ -188,13 +207,19 @@ async fn receive(State(shared): State<Arc<Shared>>, headers: HeaderMap, body: By
 }
 
 async fn health(State(shared): State<Arc<Shared>>) -> Response {
-    let counts = shared.with_queue(|queue| Ok((queue.len(), queue.rejected()?))).await;
-    let error =
-        shared.errors().iter().flatten().next().cloned().or(counts.as_ref().err().map(ToString::to_string));
-    let (queued, rejected) = counts.unwrap_or_default();
+    let sales = queue::with(&shared.queue, |queue| Ok((queue.len(), queue.rejected()?))).await;
+    let notices = match &shared.notifier {
+        Some(notifier) => queue::with(&notifier.queue, |queue| Ok((queue.len(), queue.rejected()?))).await,
+        None => Ok((0, 0)),
+    };
+    let error = shared.errors.lock().unwrap_or_else(PoisonError::into_inner).values().next().cloned();
+    let error = error.or(sales.as_ref().and(notices.as_ref()).err().map(ToString::to_string));
+    let (queued, rejected_sales) = sales.unwrap_or_default();
+    let (notices, rejected_notices) = notices.unwrap_or_default();
+    let rejected = rejected_sales + rejected_notices;
     let status =
         if error.is_none() && rejected == 0 { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
-    respond(status, &json!({ "queued": queued, "rejected": rejected, "error": error }))
+    respond(status, &json!({ "queued": queued, "notices": notices, "rejected": rejected, "error": error }))
 }
 
 /// A webhook server that has its queue and its socket.
@@ -210,6 +235,15 @@ impl Connector {
     ///
     /// Fails if another connector has the directory, or it belongs to another merchant, or the address is in use.
     pub async fn bind(till: Till, options: ConnectorOptions) -> io::Result<Self> {
+        Self::bind_to(till, options, Source::default()).await
+    }
+
+    /// Like [`Self::bind`], for another kind of till, or with notices.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::bind`], and if `source` is incomplete.
+    pub async fn bind_to(till: Till, options: ConnectorOptions, source: Source) -> io::Result<Self> {
         let ConnectorOptions { directory, listen, tls, webhook_secret, per } = options;
         let at =
             |place: &dyn std::fmt::Display, error: io::Error| io::Error::other(format!("{place}: {error}"));
@@ -217,15 +251,18 @@ impl Connector {
             .map_err(|error| at(&directory.display(), error))?;
         let listener =
             Bounded::bind(listen, tls.as_ref(), CONNECTIONS).await.map_err(|error| at(&listen, error))?;
-        let signing_key = hmac::Key::new(hmac::HMAC_SHA256, &webhook_secret);
-        let shared = Shared {
-            till,
-            per,
-            signing_key,
-            queue: Mutex::new(queue),
-            has_sales: Notify::new(),
-            errors: Mutex::default(),
-        };
+        let webhook = Webhook::new(source.profile, &webhook_secret, source.public_url, per)
+            .map_err(io::Error::other)?;
+        let mut notifier = None;
+        if let Some(url) = source.notify_url {
+            let opened =
+                Notifier::open(&till, &directory.join("notices"), &url, &webhook_secret, source.members)
+                    .await;
+            notifier = Some(opened.map_err(|why| io::Error::other(format!("cannot send notices: {why}")))?);
+        }
+        let queue = Arc::new(Mutex::new(queue));
+        let shared =
+            Shared { till, webhook, queue, has_sales: Notify::new(), notifier, errors: Mutex::default() };
         Ok(Self { shared: Arc::new(shared), listener })
     }
 
@@ -248,7 +285,8 @@ impl Connector {
         let routes = routes.layer(DefaultBodyLimit::max(MAX_BODY)).with_state(self.shared.clone());
         tokio::select! {
             served = axum::serve(self.listener, routes) => served,
-            never = self.shared.send_forever() => match never {},
+            never = self.shared.repeat(RECORD, || self.shared.send()) => match never {},
+            never = self.shared.notify() => match never {},
         }
     }
 }

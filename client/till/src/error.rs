@@ -1,5 +1,7 @@
 //! Errors of the importer and the connector.
 
+use schemars::JsonSchema;
+use serde::Serialize;
 use wmall_client::{ClientError, MallError, RecordError};
 
 /// Why an import or the connector failed.
@@ -25,8 +27,8 @@ pub enum TillError {
         /// Its reference.
         reference: String,
     },
-    /// The ledger did not record the rows from this line on.
-    #[error("line {line} and later ones are not imported: {source}")]
+    /// The ledger did not record this line, and perhaps later ones.
+    #[error("line {line} and perhaps later ones are not imported: {source}")]
     Ledger {
         /// The line on which the first row of the batch starts.
         line: u64,
@@ -61,4 +63,63 @@ pub(crate) fn invalid(line: u64, why: impl Into<String>, hint: &'static str) -> 
 /// Quotes the start of a field for a message.
 pub(crate) fn quoted(text: &str) -> String {
     format!("{:?}", text.chars().take(40).collect::<String>())
+}
+
+/// A row that cannot be read or recorded.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
+#[non_exhaustive]
+pub struct BadRow {
+    /// The line on which it starts, from 1.
+    pub line: u64,
+    /// What is wrong.
+    pub reason: String,
+    /// What to try.
+    pub hint: &'static str,
+    /// The ledger's result code, if the ledger has rejected the row.
+    pub result: Option<u16>,
+    #[serde(skip)]
+    pub(crate) reference: String,
+}
+
+/// The bad rows of a file.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, JsonSchema)]
+#[non_exhaustive]
+pub struct BadRows {
+    /// Their number.
+    pub count: u64,
+    /// The first 10,000, by line.
+    pub rows: std::collections::BTreeSet<BadRow>,
+}
+
+impl BadRows {
+    pub(crate) fn push(&mut self, row: BadRow) {
+        self.count += 1;
+        self.rows.insert(row);
+        if self.rows.len() > 10_000 {
+            self.rows.pop_last();
+        }
+    }
+
+    /// Lists the error of one row, so that reading can continue. Other errors are returned.
+    pub(crate) fn keep<T>(&mut self, result: Result<T, TillError>) -> Result<Option<T>, TillError> {
+        let Err(TillError::Invalid { line, why: reason, hint }) = result else { return result.map(Some) };
+        self.push(BadRow { line, reason, hint, result: None, reference: String::new() });
+        Ok(None)
+    }
+
+    /// Checks that there are none.
+    ///
+    /// # Errors
+    ///
+    /// Returns the error of the first row.
+    pub fn check(&self) -> Result<(), TillError> {
+        let Some(BadRow { line, reason, hint, result, reference }) = self.rows.first().cloned() else {
+            return Ok(());
+        };
+        Err(match result {
+            None => invalid(line, reason, hint),
+            Some(wmall_chain_runtime::points::ENTRY_CONFLICT) => TillError::Conflict { line, reference },
+            Some(code) => TillError::Ledger { line, source: RecordError::Rejected { code, reason } },
+        })
+    }
 }

@@ -1,89 +1,113 @@
 //! Checks a whole till export, and then sends it to the ledger in batches.
 
 use std::io::Read;
-use std::time::Duration;
 
-use bincode::{Decode, Encode};
-use schemars::JsonSchema;
-use serde::Serialize;
-use wmall_chain_runtime::points::MAX_ENTRIES;
-use wmall_client::{ChainError, RecordError, Recording};
-use wmall_ledger::json::Decimal;
+use wmall_chain_runtime::points::ENTRY_CONFLICT;
+use wmall_chain_runtime::{explain, result_code};
+use wmall_client::{RecordError, Recording};
 
-use crate::amount::{DecimalMark, Per};
-use crate::error::{TillError, invalid};
+use crate::amount::{DecimalMark, Per, show};
+use crate::error::{BadRow, BadRows, TillError, invalid, quoted};
+use crate::findings::{Findings, PREVIEW, Totals};
 use crate::notation::Notation;
-use crate::repeats::{Groups, Spool, hash};
-use crate::rows::{Columns, Rows, is_total};
-use crate::sale::{Till, member_number, reference};
+use crate::profile::{FileFields, Lines, Profile};
+use crate::receipts::{self, Placed, Row};
+use crate::repeats::{Groups, Spool};
+use crate::rows::{Columns, Layout, Rows, UNUSED, folded, is_total};
+use crate::sale::{Refund, Statement, Status, id, reference};
+use crate::text::FileOptions;
+use crate::till::{self, DAILY_LIMIT, Till, patiently};
 
 const MAX_ROWS: u64 = 10_000_000;
-/// Attempts per batch while the chain is unreachable or slow.
-const ATTEMPTS: u32 = 3;
+/// When this many sales of one batch exceed the daily limit, the limit is used up.
+const MAX_OVER_LIMIT: usize = 100;
 const ROW_HINT: &str = "correct the row; docs/guides/till.md lists the accepted forms";
+const COLUMNS_HINT: &str =
+    "name the file's columns, such as --columns reference=invoice,member=customer,amount=total";
 
-/// What an export contains. Points are whole points.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, JsonSchema)]
-#[schemars(rename = "TillTotals")]
-pub struct Totals {
-    /// Rows of data. Each counts in one of the next five fields.
-    pub rows: u64,
-    /// Rows that are skipped because they have no member.
-    pub without_member: u64,
-    /// Rows that repeat an earlier row.
-    pub duplicates: u64,
-    /// Rows whose amount is less than one point.
-    pub without_points: u64,
-    /// Rows that award points.
-    pub awards: u64,
-    /// Rows that reverse points.
-    pub reversals: u64,
-    /// Number of different members.
-    pub members: u64,
-    /// Sum of the awards.
-    #[serde(with = "Decimal")]
-    pub points_awarded: u64,
-    /// Sum of the reversals.
-    #[serde(with = "Decimal")]
-    pub points_reversed: u64,
+/// How to read an export.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct ExportOptions {
+    /// The kind of till.
+    pub profile: Profile,
+    /// The columns that differ from the profile's.
+    pub columns: Columns,
+    /// Replaces the profile's `lines`.
+    pub lines: Option<Lines>,
+    /// The format of the file.
+    pub file: FileOptions,
 }
 
-impl Totals {
-    fn count(&mut self, points: i64) {
-        match points {
-            0 => self.without_points += 1,
-            1.. => {
-                (self.awards, self.points_awarded) =
-                    (self.awards + 1, self.points_awarded + points.unsigned_abs())
-            }
-            _ => {
-                (self.reversals, self.points_reversed) =
-                    (self.reversals + 1, self.points_reversed + points.unsigned_abs())
-            }
+impl ExportOptions {
+    fn lines(&self) -> Option<Lines> {
+        self.lines.or(self.profile.file.as_ref()?.lines)
+    }
+
+    fn open(&self, input: impl Read) -> Result<Rows<7>, TillError> {
+        let missing =
+            || invalid(1, "the profile has no section [file]", "add one; docs/guides/till.md has an example");
+        let FileFields { reference, member, amount, status, kind, refunded, sale, .. } =
+            self.profile.file.clone().ok_or_else(missing)?;
+        let usual = [Some(reference), Some(member), Some(amount), status, kind, refunded, sale];
+        let names = std::array::from_fn(|role| {
+            let name = self.columns.0[role].as_deref().or(usual[role].as_deref());
+            name.filter(|name| *name != "none").map_or(UNUSED.into(), folded)
+        });
+        let layout = Layout { names, required: 3, essential: &[0, 2], prose: None, hint: COLUMNS_HINT };
+        let rows = Rows::open(input, &layout, &self.file)?;
+        let is_needed =
+            |role: usize| self.columns.0[role].is_some() || !self.profile.statuses.others_are_paid;
+        match layout
+            .names
+            .iter()
+            .enumerate()
+            .find(|(role, name)| *name != UNUSED && is_needed(*role) && !rows.has(*role))
+        {
+            Some((_, name)) => Err(invalid(
+                1,
+                format!("the header has no column {}", quoted(name)),
+                "name it in --columns, or leave it out, as in --columns status=none",
+            )),
+            None => Ok(rows),
         }
     }
 }
 
-/// A row with a member. `amounts` has its value under each decimal mark.
-#[derive(Encode, Decode)]
-struct Sale {
-    line: u64,
-    reference: String,
-    member: String,
-    amounts: [i128; 2],
-}
+/// A row with its amount and its refunded amount under each decimal mark.
+type Unmarked = (Row, [[i128; 2]; 2]);
 
-/// A till export in which every row is valid. Its rows are in a temporary file.
+/// A till export that has been read. Its sales are in a temporary file.
 pub struct Export {
-    sales: Spool<Sale>,
-    mark: usize,
-    per: Per,
+    /// In file order, except that refunds of named sales come last, because an export may start with its newest row.
+    sales: Spool<Placed>,
     /// What the export contains.
     pub totals: Totals,
+    /// How it was read.
+    pub findings: Findings,
+    /// The columns that are not read.
+    pub ignored_columns: Vec<String>,
+    /// The rows whose status is void or unpaid.
+    pub not_paid: u64,
+}
+
+fn preview((line, amount, sale): &Placed) -> String {
+    let effect = match &sale.refund {
+        Some(Refund::Leaves(_)) if sale.points == 0 => "void".into(),
+        Some(Refund::Leaves(kept)) => format!("{} points, of which refunds leave {kept}", sale.points),
+        Some(Refund::Of { sale: Some(of), .. }) => format!("{} points, refunding {of:?}", sale.points),
+        _ => format!("{} points", sale.points),
+    };
+    let member = sale.member.as_deref().unwrap_or_default();
+    format!(
+        "line {line}: reference {:?}, member {member:?}, amount {}: {effect}",
+        sale.reference,
+        show(*amount)
+    )
 }
 
 impl Export {
-    /// Reads and checks a whole export, in bounded memory. Without `mark`, the amounts must reveal their decimal mark.
+    /// Like [`Self::inspect`] with the default profile, but fails at the first bad row.
     ///
     /// # Errors
     ///
@@ -94,103 +118,246 @@ impl Export {
         mark: Option<DecimalMark>,
         per: Per,
     ) -> Result<Self, TillError> {
-        let (mut rows, mut sales, mut totals) =
-            (Rows::open(input, &columns.layout())?, Spool::new()?, Totals::default());
-        let mut notation = Notation::new(mark, rows.separator, ROW_HINT);
-        while let Some((line, [text, member, amount])) = rows.next()? {
-            let bad_row = |why: String| invalid(line, why, ROW_HINT);
-            totals.rows += 1;
-            if totals.rows > MAX_ROWS {
-                return Err(invalid(line, format!("the file has more than {MAX_ROWS} rows"), "split it"));
-            }
-            // The row of totals below a spreadsheet may also sum the member column.
-            match if is_total(&text) { None } else { member_number(&member).map_err(bad_row)? } {
-                None => totals.without_member += 1,
-                Some(member) => {
-                    let reference = reference(&text).map_err(bad_row)?.into();
-                    sales.push(&Sale {
-                        line,
-                        reference,
-                        member: member.into(),
-                        amounts: notation.read(line, &amount)?,
-                    })?;
-                }
-            }
-        }
-        let mut export = Self { sales, mark: notation.mark()?, per, totals };
-        export.count()?;
-        Ok(export)
+        let file = FileOptions { decimal: mark, ..FileOptions::default() };
+        let export = Self::inspect(
+            input,
+            &ExportOptions { columns: columns.clone(), file, ..Default::default() },
+            per,
+        )?;
+        export.findings.bad_rows.check().map(|()| export)
     }
 
-    fn points(&self, sale: &Sale) -> Result<i64, TillError> {
-        self.per
-            .points(sale.amounts[self.mark])
-            .map_err(|why| invalid(sale.line, why, "check the row, --columns and --per"))
-    }
-
-    /// Completes the totals, and rejects a reference that stands for two different sales.
-    fn count(&mut self) -> Result<(), TillError> {
-        let (mut references, mut members) = (Groups::new()?, Groups::new()?);
-        for sale in self.sales.read()? {
-            let sale = sale?;
-            let content = hash(format!("{} {}", sale.amounts[self.mark], sale.member).as_bytes()) as u64;
-            references.push(&sale.reference, (sale.line, content, self.points(&sale)?))?;
-            members.push(&sale.member, ())?;
-        }
-        let (totals, mut conflict) = (&mut self.totals, None);
-        members.for_each(|_| totals.members += 1)?;
-        references.for_each(|rows| {
-            let (first, content, points) = rows[0].1;
-            let other = rows.iter().find(|(_, row)| row.1 != content).map(|(_, row)| (row.0, first));
-            conflict = conflict.into_iter().chain(other).min();
-            totals.count(points);
-            totals.duplicates += rows.len() as u64 - 1;
-        })?;
-        conflict.map_or(Ok(()), |(line, first)| {
-            let why = format!("line {first} has the same reference with another member or amount");
-            Err(invalid(line, why, "export one row per sale, and give each refund its own reference"))
-        })
-    }
-
-    /// Records the export's sales in file order, and returns once all are final. `progress` gets the totals so far.
+    /// Reads a whole CSV or xlsx export, and lists its bad rows in `findings`.
     ///
     /// # Errors
     ///
-    /// [`TillError::Conflict`] or [`TillError::Ledger`]. Earlier batches stay recorded, and importing the same file
-    /// again skips them.
+    /// [`TillError::Invalid`] if the file as a whole cannot be read.
+    pub fn inspect(input: impl Read, options: &ExportOptions, per: Per) -> Result<Self, TillError> {
+        let mut rows = options.open(input)?;
+        let findings = Findings { encoding: rows.encoding, ..Findings::default() };
+        let mut this = Self {
+            sales: Spool::new()?,
+            totals: Totals::default(),
+            findings,
+            ignored_columns: rows.ignored(),
+            not_paid: 0,
+        };
+        let mut notation = Notation::new(options.file.decimal, ROW_HINT);
+        let mut unmarked = Spool::<Unmarked>::new()?;
+        while let Some(next) = rows.next().transpose() {
+            this.totals.rows += 1;
+            if this.totals.rows > MAX_ROWS {
+                return Err(invalid(MAX_ROWS, format!("the file has more than {MAX_ROWS} rows"), "split it"));
+            }
+            let row = next.and_then(|(line, fields)| this.parse(line, fields, &rows, options, &mut notation));
+            if let Some(row) = this.findings.bad_rows.keep(row)?.flatten() {
+                unmarked.push(&row)?;
+            }
+        }
+        if let Some(mark) = this.findings.bad_rows.keep(notation.mark())? {
+            this.group(unmarked, mark, options.lines(), per)?;
+        }
+        Ok(this)
+    }
+
+    /// Returns `None` for a row that cannot affect any points.
+    fn parse(
+        &mut self,
+        line: u64,
+        fields: [String; 7],
+        rows: &Rows<7>,
+        options: &ExportOptions,
+        notation: &mut Notation,
+    ) -> Result<Option<Unmarked>, TillError> {
+        let [receipt, member, amount, status, kind, refunded, sale] = &fields;
+        let bad_row = |why: String| invalid(line, why, ROW_HINT);
+        let (rest, has_total_label) = rows.rest();
+        if options.lines() == Some(Lines::Once) && amount.is_empty() {
+            return Ok(None);
+        }
+        // The row of totals below a spreadsheet may also sum the member column.
+        if is_total(receipt) || is_total(member) || has_total_label && receipt.is_empty() {
+            self.totals.without_member += 1;
+            return Ok(None);
+        }
+        if has_total_label {
+            self.findings.warn(format!("line {line} counts as a sale, although a column calls it a total"));
+        }
+        let member = options.profile.member(member).map_err(bad_row)?;
+        let mut statuses = vec![Status::Paid];
+        for (_, text) in [(3, status), (4, kind)].into_iter().filter(|(role, _)| rows.has(*role)) {
+            match options.profile.status(text) {
+                Ok(Some(known)) => statuses.push(known),
+                _ if member.is_none() => {}
+                Ok(None) => self
+                    .findings
+                    .warn(format!("the status {} counts as paid; a --profile can change that", quoted(text))),
+                Err(why) => {
+                    return Err(invalid(
+                        line,
+                        why,
+                        "copy the profile with `wmall points connector profile`, and add the status",
+                    ));
+                }
+            }
+        }
+        let status = statuses.iter().copied().max().unwrap_or(Status::Paid);
+        // Only one row of a receipt may name the member, and a refund can take it from its sale.
+        let may_inherit = options.lines() == Some(Lines::Sum) || status == Status::Refund || !sale.is_empty();
+        if member.is_none() && (!may_inherit || receipt.is_empty()) {
+            self.totals.without_member += 1;
+            return Ok(None);
+        }
+        self.not_paid += u64::from(status >= Status::Unpaid);
+        // A voided refund leaves its sale as it is.
+        if status == Status::Unpaid || status == Status::Void && statuses.contains(&Status::Refund) {
+            return Ok(None);
+        }
+        if member.is_some_and(|member| member.contains(|c| ('０'..='ｚ').contains(&c))) {
+            self.findings
+                .warn("members in full-width characters, such as １２, differ from those in ASCII".into());
+        }
+        let says = Statement {
+            reference: reference(receipt).map_err(bad_row)?.into(),
+            member: member.map(Into::into),
+            status,
+            amount: 0,
+            refunded: 0,
+            sale: Some(id("sale", sale).map_err(bad_row)?)
+                .filter(|sale| !["", "-"].contains(sale))
+                .map(Into::into),
+        };
+        let refunded =
+            if ["", "-"].contains(&refunded.as_str()) { [0; 2] } else { notation.read(line, refunded)? };
+        Ok(Some((Row { line, rest, says }, [notation.read(line, amount)?, refunded])))
+    }
+
+    /// Joins the rows into sales, and completes the totals.
+    fn group(
+        &mut self,
+        mut unmarked: Spool<Unmarked>,
+        mark: usize,
+        lines: Option<Lines>,
+        per: Per,
+    ) -> Result<(), TillError> {
+        let Self { sales, totals, findings, .. } = self;
+        let mut references = Groups::new()?;
+        let mut members = Groups::new()?;
+        let mut last = 0;
+        for row in unmarked.read()? {
+            let (mut row, amounts) = row?;
+            [row.says.amount, row.says.refunded] = amounts.map(|both| both[mark]);
+            last = row.line;
+            row.says.member.iter().try_for_each(|member| members.push(member, ()))?;
+            references.push(&row.says.reference.clone(), row)?;
+        }
+        members.for_each(|_| {
+            totals.members += 1;
+            Ok(())
+        })?;
+        let mut ordered = Groups::new()?;
+        references.for_each(|rows| {
+            let rows = Vec::from_iter(rows.iter().map(|(_, row)| row));
+            let Some(found) = findings.bad_rows.keep(receipts::sales(&rows, lines, per))? else {
+                return Ok(());
+            };
+            match found.len() {
+                0 => totals.without_member += rows.len() as u64,
+                count if lines.is_none() => totals.duplicates += (rows.len() - count) as u64,
+                _ => {}
+            }
+            for placed in found {
+                let is_late = matches!(placed.2.refund, Some(Refund::Of { .. }));
+                ordered.push_numbered(placed.0 + if is_late { last } else { 0 }, 2 * last, placed)?;
+            }
+            Ok(())
+        })?;
+        ordered.for_each(|group| {
+            for (_, placed) in group {
+                totals.count(&placed.2);
+                findings.preview.extend((findings.preview.len() < PREVIEW).then(|| preview(placed)));
+                if placed.2.has_effect() {
+                    sales.push(placed)?;
+                }
+            }
+            Ok(())
+        })?;
+        if totals.duplicates > 0 {
+            findings
+                .warn("repeated rows count once; if they are items of one receipt, add --lines sum".into());
+        }
+        Ok(())
+    }
+
+    /// Like [`Self::record`], but fails at the end if the ledger has rejected a sale.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::record`], or [`TillError::Conflict`].
     pub async fn send(&mut self, till: &Till, progress: impl Fn(Recording)) -> Result<Recording, TillError> {
-        let (mut sales, mut all) = (self.sales.read()?, Recording::default());
+        let (recording, rejected) = self.record(till, progress).await?;
+        rejected.check().map(|()| recording)
+    }
+
+    /// Records the sales, and returns once all are final, with those that the ledger has rejected. `progress` gets the
+    /// totals so far.
+    ///
+    /// # Errors
+    ///
+    /// [`TillError::Invalid`] if the file has a bad row. [`TillError::Ledger`] if the ledger takes no more sales;
+    /// importing the same file again skips those that it has taken.
+    pub async fn record(
+        &mut self,
+        till: &Till,
+        progress: impl Fn(Recording),
+    ) -> Result<(Recording, BadRows), TillError> {
+        self.findings.bad_rows.check()?;
+        let mut all = self
+            .sales
+            .read()?
+            .map(|placed| placed.map(|(line, _, sale)| (line, till.hashed(sale))))
+            .peekable();
+        let mut recording = Recording::default();
+        let mut rejected = BadRows::default();
         loop {
-            let (mut lines, mut entries) = (Vec::new(), Vec::new());
-            while entries.len() < MAX_ENTRIES
-                && let Some(sale) = sales.next().transpose()?
+            let mut lines = Vec::new();
+            let mut sales = Vec::new();
+            while let Some(next) =
+                all.next_if(|next| next.as_ref().map_or(true, |(_, sale)| till::fits(&sales, sale)))
             {
-                let points = self.points(&sale)?;
-                if points != 0 {
-                    lines.push(sale.line);
-                    entries.push(till.entry(sale.reference, till.secret.member(&sale.member), points));
-                }
+                let (line, sale) = next?;
+                lines.push(line);
+                sales.push(sale);
             }
-            let Some(&line) = lines.first() else { return Ok(all) };
-            let mut result = till.record(&entries).await;
-            for _ in 1..ATTEMPTS {
-                use ChainError::{NotProven, Refused, Timeout, Unreachable};
-                if matches!(
-                    result,
-                    Err(RecordError::Chain(NotProven(_) | Refused(_) | Timeout { .. } | Unreachable(_)))
-                ) {
-                    tokio::time::sleep(Duration::from_secs(1)).await;
-                    result = till.record(&entries).await;
-                }
+            let Some(&line) = lines.first() else { return Ok((recording, rejected)) };
+            let batch = patiently(|| till.record(&sales))
+                .await
+                .map_err(|source| TillError::Ledger { line, source })?;
+            if batch.rejected.iter().filter(|(_, code)| *code == DAILY_LIMIT).count() >= MAX_OVER_LIMIT {
+                let source = RecordError::Rejected { code: DAILY_LIMIT, reason: explain(DAILY_LIMIT) };
+                return Err(TillError::Ledger {
+                    line: rejected.rows.first().map_or(lines[batch.rejected[0].0], |row| row.line),
+                    source,
+                });
             }
-            let batch = result.map_err(|source| match source {
-                RecordError::Conflict(at) => {
-                    TillError::Conflict { line: lines[at], reference: entries.swap_remove(at).reference }
-                }
-                source => TillError::Ledger { line, source },
-            })?;
-            (all.recorded, all.repeated) = (all.recorded + batch.recorded, all.repeated + batch.repeated);
-            progress(all);
+            for (index, code) in batch.rejected {
+                let reference = sales[index].reference.clone();
+                let hint = match code {
+                    ENTRY_CONFLICT => {
+                        "use the --per and --columns of the first import, or give the row a new reference"
+                    }
+                    _ => result_code(code).hint,
+                };
+                rejected.push(BadRow {
+                    line: lines[index],
+                    reason: till::reason(&reference, code),
+                    hint,
+                    result: Some(code),
+                    reference,
+                });
+            }
+            till::add(&mut recording, batch.entries);
+            progress(recording);
         }
     }
 }

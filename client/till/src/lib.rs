@@ -6,13 +6,19 @@
 #![warn(missing_docs)]
 
 mod amount;
+mod balances;
 mod catalogue;
 mod connector;
+mod encoding;
 mod error;
 mod export;
+mod findings;
 mod formula;
 mod notation;
+mod notices;
+mod profile;
 mod queue;
+mod receipts;
 mod repeats;
 mod report;
 mod rows;
@@ -20,15 +26,24 @@ mod sale;
 #[cfg(test)]
 mod tests;
 mod text;
+mod till;
+mod webhook;
+mod workbook;
 
 pub use amount::{DecimalMark, Per};
+pub use balances::{BalanceColumns, Balances, Comparison, Difference};
 pub use catalogue::{
     Catalogue, CatalogueColumns, CatalogueTotals, MAX_DESCRIPTION_BYTES, MAX_IMAGE_BYTES, Updated, image_type,
 };
-pub use connector::{Connector, ConnectorOptions};
-pub use error::TillError;
-pub use export::{Export, Totals};
+pub use connector::{Connector, ConnectorOptions, Source};
+pub use encoding::Encoding;
+pub use error::{BadRow, BadRows, TillError};
+pub use export::{Export, ExportOptions};
+pub use findings::{Findings, Totals};
 pub use formula::{inert, spreadsheet};
+pub use profile::{Lines, Profile};
 pub use report::{Day, Grouping, SalesReport, SalesRow};
 pub use rows::Columns;
-pub use sale::{Till, member_number};
+pub use sale::member_number;
+pub use text::FileOptions;
+pub use till::Till;

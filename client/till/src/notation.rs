@@ -11,9 +11,6 @@ pub(crate) struct Notation {
     fits: [bool; 2],
     /// The first amount whose value depends on the mark.
     ambiguous: Option<(u64, String)>,
-    /// Whether a comma separates the fields. Programs that write a decimal comma use another separator, so a
-    /// point is then a decimal point.
-    is_comma_separated: bool,
     currency: String,
     /// What to try if an amount is not a number.
     hint: &'static str,
@@ -21,9 +18,9 @@ pub(crate) struct Notation {
 
 impl Notation {
     /// Without `mark`, the amounts must reveal their decimal mark.
-    pub(crate) fn new(mark: Option<DecimalMark>, separator: u8, hint: &'static str) -> Self {
+    pub(crate) fn new(mark: Option<DecimalMark>, hint: &'static str) -> Self {
         let fits = MARKS.map(|known| mark.is_none_or(|mark| mark == known));
-        Self { fits, ambiguous: None, is_comma_separated: separator == b',', currency: String::new(), hint }
+        Self { fits, ambiguous: None, currency: String::new(), hint }
     }
 
     /// Returns an amount's value under each of [`MARKS`].
@@ -33,24 +30,22 @@ impl Notation {
         let Some(written) = written.filter(|_| values != [None; 2]) else {
             return Err(invalid(line, format!("the amount {} is not a number", quoted(text)), self.hint));
         };
-        self.fits = [0, 1].map(|mark| self.fits[mark] && values[mark].is_some());
-        if self.fits == [false; 2] {
+        let fits = [0, 1].map(|mark| self.fits[mark] && values[mark].is_some());
+        if fits == [false; 2] {
             let why = format!(
                 "the amount {} has another decimal mark than earlier rows or --decimal",
                 quoted(text)
             );
             return Err(invalid(line, why, "write all amounts with the same decimal mark"));
         }
+        self.fits = fits;
         if self.currency.is_empty() {
             self.currency = written.currency;
         } else if !written.currency.is_empty() && written.currency != self.currency {
             let why = format!("the amount {} is not in {}, as earlier rows are", quoted(text), self.currency);
             return Err(invalid(line, why, "import each currency from its own file, at its own rate"));
         }
-        if values[0] != values[1]
-            && self.ambiguous.is_none()
-            && (text.contains(',') || !self.is_comma_separated)
-        {
+        if values[0] != values[1] && self.ambiguous.is_none() {
             self.ambiguous = Some((line, quoted(text)));
         }
         Ok(values.map(Option::unwrap_or_default))

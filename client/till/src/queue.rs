@@ -1,15 +1,20 @@
-//! The connector's durable queue: one file per sale, named by the hash of its reference.
+//! The connector's durable queues: one file per item, named by the hash of its key.
 
 use std::collections::VecDeque;
 use std::fs;
 use std::io::{self, ErrorKind};
+use std::marker::PhantomData;
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
 
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use wmall_chain_runtime::points::MemberId;
 use wmall_ledger::AccountId;
 use wmall_runtime::FolderLock;
 use wmall_runtime::folder::write_durably;
+
+use crate::sale::Sale;
 
 const MAX_QUEUED: usize = 100_000;
 const PENDING: &str = "pending";
@@ -17,19 +22,31 @@ const REJECTED: &str = "rejected";
 /// The file that names the queue's format and merchant.
 const OWNER: &str = "owner";
 
-/// A sale that waits for the ledger.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Queued {
-    pub(crate) reference: String,
-    pub(crate) member: MemberId,
-    /// Whole points, negative for a refund.
-    pub(crate) points: i64,
+pub(crate) trait Item: Serialize + DeserializeOwned + PartialEq + Send + 'static {
+    /// A queue has one item per key.
+    fn key(&self) -> String;
 }
 
-impl Queued {
-    fn file_name(&self) -> String {
-        format!("{}.json", &blake3::hash(self.reference.as_bytes()).to_hex()[..32])
+/// A sale that waits for the ledger.
+pub(crate) type Queued = Sale<MemberId>;
+
+impl Item for Queued {
+    fn key(&self) -> String {
+        match &self.refund {
+            None => self.reference.clone(),
+            Some(refund) => serde_json::json!([self.reference, self.points, refund]).to_string(),
+        }
     }
+}
+
+/// Runs `work` on a thread that may block.
+pub(crate) async fn with<I: Item, T: Send + 'static>(
+    queue: &Arc<Mutex<Queue<I>>>,
+    work: impl FnOnce(&mut Queue<I>) -> io::Result<T> + Send + 'static,
+) -> io::Result<T> {
+    let queue = queue.clone();
+    tokio::task::spawn_blocking(move || work(&mut queue.lock().unwrap_or_else(PoisonError::into_inner)))
+        .await?
 }
 
 /// The result of [`Queue::push`].
@@ -41,14 +58,15 @@ pub(crate) enum Pushed {
     Full,
 }
 
-pub(crate) struct Queue {
+pub(crate) struct Queue<I> {
+    items: PhantomData<I>,
     directory: PathBuf,
     /// The names of the pending files, oldest first.
     names: VecDeque<String>,
     _lock: FolderLock,
 }
 
-impl Queue {
+impl<I: Item> Queue<I> {
     pub(crate) fn open(directory: &Path, merchant: &AccountId) -> io::Result<Self> {
         for name in [PENDING, REJECTED] {
             fs::create_dir_all(directory.join(name))?;
@@ -81,6 +99,7 @@ impl Queue {
         Ok(Self {
             directory: directory.into(),
             names: files.into_iter().map(|(_, name)| name).collect(),
+            items: PhantomData,
             _lock: lock,
         })
     }
@@ -89,7 +108,7 @@ impl Queue {
         self.names.len()
     }
 
-    /// Returns the number of rejected sales whose files the operator has not deleted.
+    /// Returns the number of rejected items whose files the operator has not deleted.
     pub(crate) fn rejected(&self) -> io::Result<usize> {
         Ok(fs::read_dir(self.directory.join(REJECTED))?.take(MAX_QUEUED).count())
     }
@@ -98,56 +117,59 @@ impl Queue {
         self.directory.join(PENDING).join(name)
     }
 
-    /// Returns a pending sale, or `None` if its file is missing or damaged.
-    fn load(&self, name: &str) -> io::Result<Option<Queued>> {
+    /// Returns a pending item, or `None` if its file is missing or damaged.
+    fn load(&self, name: &str) -> io::Result<Option<I>> {
         match fs::read(self.path(name)) {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
             bytes => Ok(serde_json::from_slice(&bytes?).ok()),
         }
     }
 
-    /// Stores a sale durably. A sale that is already queued is stored again, in case its first write failed.
-    pub(crate) fn push(&mut self, sale: &Queued) -> io::Result<Pushed> {
-        let name = sale.file_name();
+    /// Stores an item durably. One that is already queued keeps its place.
+    pub(crate) fn push(&mut self, item: &I) -> io::Result<Pushed> {
+        let name = format!("{}.json", &blake3::hash(item.key().as_bytes()).to_hex()[..32]);
         let is_listed = match self.load(&name)? {
-            Some(first) if first != *sale => return Ok(Pushed::Conflict),
+            Some(first) if first != *item => return Ok(Pushed::Conflict),
             _ => self.path(&name).exists() && self.names.contains(&name),
         };
         if !is_listed && self.len() >= MAX_QUEUED {
             return Ok(Pushed::Full);
         }
-        write_durably(&self.directory.join(PENDING), &name, &serde_json::to_vec(sale)?, 0o600)?;
+        // The files' times give the order after a restart, and the file system's own are too coarse for that.
+        if !is_listed || self.load(&name)?.is_none() {
+            write_durably(&self.directory.join(PENDING), &name, &serde_json::to_vec(item)?, 0o600)?;
+            fs::File::open(self.path(&name))?.set_modified(std::time::SystemTime::now())?;
+        }
         self.names.extend((!is_listed).then_some(name));
         Ok(Pushed::Stored)
     }
 
-    /// Returns up to `max` of the oldest sales, and rejects damaged files among them.
-    pub(crate) fn front(&mut self, max: usize) -> io::Result<Vec<Queued>> {
-        let mut sales = Vec::new();
-        while sales.len() < max
-            && let Some(name) = self.names.get(sales.len())
+    /// Returns up to `max` of the oldest items from index `from` on, and rejects damaged files among them.
+    pub(crate) fn read(&mut self, from: usize, max: usize) -> io::Result<Vec<I>> {
+        let mut items = Vec::new();
+        while items.len() < max
+            && let Some(name) = self.names.get(from + items.len())
         {
             match self.load(name)? {
-                Some(sale) => sales.push(sale),
-                None => self.reject(sales.len(), "its file is damaged")?,
+                Some(item) => items.push(item),
+                None => self.reject(from + items.len(), "its file is damaged")?,
             }
         }
-        Ok(sales)
+        Ok(items)
     }
 
-    /// Deletes the oldest sales. If a crash undoes this, the ledger ignores their repetition.
-    pub(crate) fn pop(&mut self, count: usize) -> io::Result<()> {
-        let names: Vec<String> = self.names.drain(..count).collect();
-        names.iter().try_for_each(|name| fs::remove_file(self.path(name)))
+    /// Deletes an item. If a crash undoes this, its receiver ignores the repetition.
+    pub(crate) fn remove(&mut self, index: usize) -> io::Result<()> {
+        self.names.remove(index).map_or(Ok(()), |name| fs::remove_file(self.path(&name)))
     }
 
-    /// Moves the sale at this index out of the queue, for the operator to inspect.
+    /// Moves the item at this index out of the queue, for the operator to inspect.
     pub(crate) fn reject(&mut self, index: usize, reason: &str) -> io::Result<()> {
         let name = &self.names[index];
-        // Several rejected sales can have one reference.
+        // Several rejected items can have one reference.
         let content = blake3::hash(&fs::read(self.path(name)).unwrap_or_default()).to_hex();
         let kept = self.directory.join(REJECTED).join(format!("{}-{name}", &content[..16]));
-        tracing::error!(file = %kept.display(), reason, "a sale was rejected");
+        tracing::error!(file = %kept.display(), reason, "a sale or a notice was rejected");
         match fs::rename(self.path(name), kept) {
             Err(error) if self.path(name).exists() => return Err(error),
             _ => self.names.remove(index),

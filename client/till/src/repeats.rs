@@ -6,16 +6,21 @@ use std::marker::PhantomData;
 
 use bincode::{Decode, Encode};
 
+use crate::error::TillError;
+
 /// Number of files over which the keys are spread. Only one is in memory at a time.
 const PARTS: usize = 64;
+
+pub(crate) fn temporary() -> io::Result<File> {
+    tempfile::tempfile().map_err(|error| io::Error::other(format!("cannot create a file in TMPDIR: {error}")))
+}
 
 /// A list in a temporary file, which is deleted even if the process is killed.
 pub(crate) struct Spool<T>(BufWriter<File>, PhantomData<T>);
 
 impl<T: Encode + Decode<()>> Spool<T> {
     pub(crate) fn new() -> io::Result<Self> {
-        let in_temporary = |error| io::Error::other(format!("cannot create a file in TMPDIR: {error}"));
-        Ok(Self(BufWriter::new(tempfile::tempfile().map_err(in_temporary)?), PhantomData))
+        Ok(Self(BufWriter::new(temporary()?), PhantomData))
     }
 
     pub(crate) fn push(&mut self, item: &T) -> io::Result<()> {
@@ -52,12 +57,20 @@ impl<V: Encode + Decode<()> + Ord> Groups<V> {
         self.0[hash as usize % PARTS].push(&(hash, value))
     }
 
+    /// Adds a value under a number up to `last`. [`Self::for_each`] visits such numbers in ascending order.
+    pub(crate) fn push_numbered(&mut self, number: u64, last: u64, value: V) -> io::Result<()> {
+        self.0[(number * PARTS as u64 / (last + 1)) as usize].push(&(number.into(), value))
+    }
+
     /// Calls `visit` with the values of each key, in ascending order.
-    pub(crate) fn for_each(self, mut visit: impl FnMut(&[(u128, V)])) -> io::Result<()> {
+    pub(crate) fn for_each(
+        self,
+        mut visit: impl FnMut(&[(u128, V)]) -> Result<(), TillError>,
+    ) -> Result<(), TillError> {
         for mut part in self.0 {
             let mut all = part.read()?.collect::<Result<Vec<_>, _>>()?;
             all.sort_unstable();
-            all.chunk_by(|one, other| one.0 == other.0).for_each(&mut visit);
+            all.chunk_by(|one, other| one.0 == other.0).try_for_each(&mut visit)?;
         }
         Ok(())
     }

@@ -6,7 +6,7 @@ use std::str::FromStr;
 use csv::{ByteRecord, Reader, ReaderBuilder};
 
 use crate::error::{TillError, invalid, quoted};
-use crate::text;
+use crate::text::{self, FileOptions};
 
 const SEPARATORS: [u8; 4] = *b",;\t|";
 /// The header must be among this many rows, and within `HEAD_BYTES`.
@@ -15,12 +15,15 @@ const HEAD_BYTES: u64 = 64 << 10;
 const MAX_ROW_BYTES: u64 = 1 << 20;
 /// A row that is appended to the input. It goes missing if a quote is still open.
 const END: &[u8] = b"\n\x01end\x01\n";
-const ROLES: [&str; 3] = ["reference", "member", "amount"];
+const ROLES: [&str; 7] = ["reference", "member", "amount", "status", "type", "refunded", "sale"];
+/// The name of a column that is not read. No header has it, since spaces are folded into underscores.
+pub(crate) const UNUSED: &str = " ";
+const ENCODING_HINT: &str = "save the file as UTF-8 or xlsx, or state its encoding with --encoding";
 const QUOTE_HINT: &str = "close the quote, and double any quote inside a field";
 
 /// The columns that an importer reads.
 pub(crate) struct Layout<const N: usize> {
-    /// Their names in the header.
+    /// Their names in the header. `|` separates alternatives.
     pub(crate) names: [String; N],
     /// The first this many must be in the header.
     pub(crate) required: usize,
@@ -47,45 +50,44 @@ pub(crate) fn renamed<const N: usize>(roles: [&str; N], text: &str) -> Result<[S
     Ok(names)
 }
 
-/// The header names of the columns with the reference, the member and the amount.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Columns([String; 3]);
-
-impl Default for Columns {
-    fn default() -> Self {
-        Self(ROLES.map(String::from))
-    }
-}
+/// The header names that differ from the profile's, by role. The name `none` ignores a column.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Columns(pub(crate) [Option<String>; 7]);
 
 impl FromStr for Columns {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
         let names = renamed(ROLES, text)?;
-        let [first, second, third] = &names;
+        let [first, second, third, ..] = &names;
         if first == second || first == third || second == third {
             return Err("each role needs its own column".into());
         }
-        Ok(Self(names))
-    }
-}
-
-impl Columns {
-    pub(crate) fn layout(&self) -> Layout<3> {
-        let hint =
-            "name the file's columns, such as --columns reference=invoice,member=customer,amount=total";
-        Layout { names: self.0.clone(), required: 3, essential: &[0, 2], prose: None, hint }
+        let given = Vec::from_iter(text.split(',').filter_map(|pair| Some(folded(pair.split_once('=')?.0))));
+        Ok(Self(std::array::from_fn(|role| {
+            given.iter().any(|given| given == ROLES[role]).then(|| names[role].clone())
+        })))
     }
 }
 
 /// Whether a field labels the row of totals below a spreadsheet.
 pub(crate) fn is_total(text: &str) -> bool {
-    ["total", "totals", "subtotal", "grand total", "sum"]
-        .contains(&text.trim().trim_end_matches(':').to_lowercase().as_str())
+    const LABELS: &str = "total totals subtotal grandtotal sum summe gesamt gesamtsumme totale totaal razem итого 合计 总计 小计 总和 汇总 共计 本页合计 合計 總計 総計 小計 합계";
+    let label = text
+        .split(['(', '（'])
+        .next()
+        .unwrap_or_default()
+        .replace(|c: char| c.is_whitespace() || ":：".contains(c), "")
+        .to_lowercase();
+    LABELS.split(' ').any(|known| known == label)
+}
+
+fn position(header: &[String], names: &str) -> Option<usize> {
+    [names].into_iter().chain(names.split('|')).find_map(|name| header.iter().position(|found| found == name))
 }
 
 /// Makes header names comparable, whatever their case and the characters between their words.
-fn folded(name: &str) -> String {
+pub(crate) fn folded(name: &str) -> String {
     let words =
         name.split(|c: char| c.is_whitespace() || c == '_' || c == '-').filter(|word| !word.is_empty());
     words.collect::<Vec<_>>().join("_").to_lowercase()
@@ -107,12 +109,6 @@ fn find_header<const N: usize>(
     head: &[u8],
     layout: &Layout<N>,
 ) -> Result<(u8, usize, Vec<String>), TillError> {
-    if head.starts_with(b"PK\x03\x04")
-        || head.starts_with(b"\xd0\xcf\x11\xe0")
-        || head.starts_with(b"\x1f\x8b")
-    {
-        return Err(invalid(1, "this is a workbook or a compressed file", "save or unpack it as CSV"));
-    }
     let candidates = SEPARATORS.into_iter().flat_map(|separator| {
         let rows =
             reader(separator, head).into_byte_records().map_while(Result::ok).take(HEAD_ROWS).enumerate();
@@ -121,11 +117,11 @@ fn find_header<const N: usize>(
         })
     });
     let absent = |header: &[String], count| {
-        Vec::from_iter(layout.names.iter().take(count).filter(|name| !header.contains(name)))
+        Vec::from_iter(layout.names.iter().take(count).filter(|name| position(header, name).is_none()))
     };
     let missing = |header: &[String]| absent(header, layout.required);
     let best = candidates.min_by_key(|(_, above, header)| {
-        (missing(header).len(), absent(header, N).len(), header.len() < ROLES.len(), *above)
+        (missing(header).len(), absent(header, N).len(), header.len() < 3, *above)
     });
     let (separator, above, header) =
         best.ok_or_else(|| invalid(1, "the file is empty", "export it again"))?;
@@ -138,8 +134,8 @@ fn find_header<const N: usize>(
 }
 
 /// The rows below the header.
-pub(crate) struct Rows<'a, const N: usize> {
-    reader: Reader<Take<Box<dyn Read + 'a>>>,
+pub(crate) struct Rows<const N: usize> {
+    reader: Reader<Take<Box<dyn Read>>>,
     record: ByteRecord,
     header: Vec<String>,
     /// The index of each column of the layout that the header has.
@@ -152,16 +148,29 @@ pub(crate) struct Rows<'a, const N: usize> {
     line: u64,
     /// The number of fields of the header and of the first row of data, including empty ones.
     widths: (usize, Option<usize>),
-    pub(crate) separator: u8,
+    separator: u8,
+    /// `None` for a workbook.
+    pub(crate) encoding: Option<&'static str>,
+    /// A doubt about the encoding. It matters only once a column that is read has other characters than ASCII.
+    doubt: Option<String>,
+    /// Whether an error has made the remaining rows unreadable.
+    has_ended: bool,
 }
 
-impl<'a, const N: usize> Rows<'a, N> {
-    pub(crate) fn open(input: impl Read + 'a, layout: &Layout<N>) -> Result<Self, TillError> {
-        let (mut input, mut head) = (text::decoded(input)?, Vec::new());
+impl<const N: usize> Rows<N> {
+    pub(crate) fn open(
+        input: impl Read,
+        layout: &Layout<N>,
+        options: &FileOptions,
+    ) -> Result<Self, TillError> {
+        let (mut input, detected) = text::decoded(input, options)?;
+        let mut head = Vec::new();
         input.by_ref().take(HEAD_BYTES).read_to_end(&mut head)?;
         let (separator, above, header) = find_header(&head, layout)?;
-        let whole: Box<dyn Read + 'a> = Box::new(Cursor::new(head).chain(input).chain(END));
-        let at = layout.names.each_ref().map(|name| header.iter().position(|found| found == name));
+        let whole: Box<dyn Read> = Box::new(Cursor::new(head).chain(input).chain(END));
+        let at = layout.names.each_ref().map(|name| position(&header, name));
+        // A wrong encoding would have garbled such a name.
+        let is_confirmed = at.iter().flatten().any(|at| !header[*at].is_ascii());
         let min_width =
             layout.essential.iter().filter_map(|column| at[*column]).max().map_or(0, |last| last + 1);
         let mut rows = Self {
@@ -174,13 +183,19 @@ impl<'a, const N: usize> Rows<'a, N> {
             line: 0,
             widths: (0, None),
             separator,
+            encoding: detected.as_ref().map(|found| found.encoding.name()),
+            doubt: detected.filter(|found| found.is_mixed || !is_confirmed).and_then(|found| found.doubt),
+            has_ended: false,
         };
         for _ in 0..=above {
             rows.advance()?;
         }
         rows.widths.0 = rows.record.len();
-        if let Some(name) =
-            layout.names.iter().find(|name| rows.header.iter().filter(|found| found == name).count() > 1)
+        if let Some(name) = at
+            .iter()
+            .flatten()
+            .map(|at| &rows.header[*at])
+            .find(|name| rows.header.iter().filter(|found| found == name).count() > 1)
         {
             return Err(invalid(rows.line, format!("two columns are named {name:?}"), "rename one of them"));
         }
@@ -196,6 +211,7 @@ impl<'a, const N: usize> Rows<'a, N> {
             (bytes.iter().filter(|byte| **byte == b'\n').count() as u64, bytes.ends_with(END));
         self.line = self.reader.position().line().saturating_sub(inner + u64::from(!is_open && !is_cut_off));
         if is_open || is_cut_off {
+            self.has_ended = true;
             return Err(invalid(
                 self.line,
                 "a quote is not closed, or the row has more than 1 MiB",
@@ -203,6 +219,16 @@ impl<'a, const N: usize> Rows<'a, N> {
             ));
         }
         Ok(!self.record.is_empty() && bytes != END.trim_ascii())
+    }
+
+    /// Returns a hash of the last row's ignored columns, and whether one of them labels it as a row of totals.
+    pub(crate) fn rest(&self) -> (u64, bool) {
+        let ignored = self.record.iter().enumerate().filter(|(at, _)| !self.at.contains(&Some(*at)));
+        let ignored = Vec::from_iter(ignored.map(|(_, bytes)| text::field(bytes)));
+        (
+            crate::repeats::hash(ignored.join("\t").trim_end().as_bytes()) as u64,
+            ignored.iter().any(|text| is_total(text)),
+        )
     }
 
     /// Whether the header has this column of the layout.
@@ -216,9 +242,10 @@ impl<'a, const N: usize> Rows<'a, N> {
         self.header.iter().enumerate().filter(is_ignored).map(|(_, name)| name.clone()).collect()
     }
 
-    /// Returns the line of the next row of data, and its fields. Those of absent columns are empty.
+    /// Returns the line of the next row of data, and its fields. Those of absent columns are empty. Reading can continue
+    /// after an invalid row.
     pub(crate) fn next(&mut self) -> Result<Option<(u64, [String; N])>, TillError> {
-        while self.advance()? {
+        while !self.has_ended && self.advance()? {
             let (fields, line) = (fields(&self.record), self.line);
             let is_comment = self.record.len() == 1
                 && fields.first().is_some_and(|first| first.starts_with('#') || first.starts_with("```"));
@@ -229,6 +256,22 @@ impl<'a, const N: usize> Rows<'a, N> {
                 .all(|at| fields.get(*at).is_some_and(|name| folded(name) == self.header[*at]));
             if fields.is_empty() || is_comment || is_header {
                 continue;
+            }
+            let values = self.at.map(|at| at.and_then(|at| fields.get(at)).cloned().unwrap_or_default());
+            if self.encoding.is_none() {
+                return Ok(Some((line, values)));
+            }
+            if let Some(doubt) = self.doubt.take_if(|_| values.iter().any(|value| !value.is_ascii())) {
+                self.has_ended = true;
+                return Err(invalid(
+                    line,
+                    format!("the file's encoding is uncertain: {doubt}"),
+                    ENCODING_HINT,
+                ));
+            }
+            if let Some(value) = values.iter().find(|value| value.contains('\u{fffd}')) {
+                let why = format!("{} is not valid {}", quoted(value), self.encoding.unwrap_or_default());
+                return Err(invalid(line, why, ENCODING_HINT));
             }
             // A stray quote joins rows into one field, up to the next quote.
             let is_row =
@@ -252,10 +295,7 @@ impl<'a, const N: usize> Rows<'a, N> {
                     "quote fields that contain the separator, and remove rows that are not data",
                 ));
             }
-            return Ok(Some((
-                line,
-                self.at.map(|at| at.and_then(|at| fields.get(at)).cloned().unwrap_or_default()),
-            )));
+            return Ok(Some((line, values)));
         }
         Ok(None)
     }

@@ -1,12 +1,11 @@
-//! Turns a sale into an entry of the ledger.
+//! Decides what a row or a webhook means for the points of a sale.
 
-use std::sync::Arc;
-
-use wmall_chain_api::{KeyFile, MemberSecret};
+use bincode::{Decode, Encode};
+use serde::{Deserialize, Serialize};
+use wmall_chain_api::normalise_id;
 use wmall_chain_runtime::payments::MAX_REFERENCE;
-use wmall_chain_runtime::points::{Change, Customer, Entry, MemberId, Program};
-use wmall_client::{ChainClient, RecordError, Recording};
 
+use crate::amount::Per;
 use crate::error::quoted;
 
 /// What exports contain in place of a missing value.
@@ -15,9 +14,7 @@ const MISSING: [&str; 7] = ["", "-", "na", "n/a", "nan", "null", "none"];
 /// Undoes what spreadsheets add to an id, and rejects one that they have rounded.
 pub(crate) fn id<'a>(what: &str, text: &'a str) -> Result<&'a str, String> {
     let is_digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-    let text = text.trim();
-    let text = text.strip_prefix("=\"").and_then(|rest| rest.strip_suffix('"')).unwrap_or(text);
-    let text = text.strip_prefix('\'').unwrap_or(text).trim();
+    let text = normalise_id(text);
     let is_rounded = text
         .to_ascii_uppercase()
         .split_once("E+")
@@ -31,9 +28,7 @@ pub(crate) fn id<'a>(what: &str, text: &'a str) -> Result<&'a str, String> {
             quoted(text)
         ));
     }
-    let whole =
-        text.split_once(['.', ',']).filter(|(whole, zeros)| is_digits(whole) && ["0", "00"].contains(zeros));
-    Ok(whole.map_or(text, |(whole, _)| whole))
+    Ok(text)
 }
 
 /// Returns a member number in the form that is hashed, or `None` if the text stands for no member.
@@ -50,34 +45,95 @@ pub(crate) fn reference(text: &str) -> Result<&str, String> {
     Some(id("reference", text)?).filter(|id| !id.is_empty()).ok_or_else(|| "the reference is empty".into())
 }
 
-/// The means to record a merchant's sales.
-pub struct Till {
-    /// The connection to the ledger.
-    pub chain: Arc<ChainClient>,
-    /// The key of the merchant, or of its till staff.
-    pub key: KeyFile,
-    /// The merchant's points.
-    pub program: Program,
-    /// The secret whose fingerprint is in `program`.
-    pub secret: MemberSecret,
+/// The meaning of a status. Of two statuses of one row, the later variant applies.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub(crate) enum Status {
+    Paid,
+    /// A sale, of which another field has the refunded amount.
+    PartlyRefunded,
+    /// A sale that was refunded in full.
+    Refunded,
+    /// The amount is that of a refund.
+    Refund,
+    Unpaid,
+    Void,
 }
 
-impl Till {
-    /// Returns the entry for whole `points`, which are negative for a refund.
-    pub(crate) fn entry(&self, reference: String, member: MemberId, points: i64) -> Entry {
-        let units = points.unsigned_abs().saturating_mul(10u64.saturating_pow(self.program.decimals.into()));
-        let customer = Customer::Member(member);
-        Entry {
-            reference,
-            change: if points < 0 {
-                Change::Deduct { member, units }
-            } else {
-                Change::Award { customer, units }
-            },
+/// How a [`Sale`] takes points back.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Encode, Decode, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Refund {
+    /// All refunds so far leave the sale these points.
+    Leaves(u64),
+    /// One refund of `sale`, or else of the sale with the same reference. `ordinal` tells equal refunds apart.
+    Of { sale: Option<String>, ordinal: u32 },
+}
+
+/// A sale or a refund. `M` is a member number, or its hash.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Encode, Decode, Serialize, Deserialize)]
+pub(crate) struct Sale<M> {
+    pub(crate) reference: String,
+    pub(crate) member: Option<M>,
+    /// Whole points, negative for a refund.
+    pub(crate) points: i64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) refund: Option<Refund>,
+}
+
+impl<M> Sale<M> {
+    /// Returns the reference of the award that this concerns.
+    pub(crate) fn subject(&self) -> &str {
+        if let Some(Refund::Of { sale: Some(sale), .. }) = &self.refund { sale } else { &self.reference }
+    }
+
+    pub(crate) fn has_effect(&self) -> bool {
+        self.points != 0 || matches!(self.refund, Some(Refund::Leaves(_)))
+    }
+}
+
+/// What a till states. Amounts have nine decimals.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub(crate) struct Statement {
+    pub(crate) reference: String,
+    pub(crate) member: Option<String>,
+    pub(crate) status: Status,
+    pub(crate) amount: i128,
+    /// The sum of the sale's refunds, with any sign.
+    pub(crate) refunded: i128,
+    /// The sale that a refund names.
+    pub(crate) sale: Option<String>,
+}
+
+impl Statement {
+    pub(crate) fn is_refund(&self) -> bool {
+        match self.status {
+            Status::Refund => true,
+            Status::Paid => self.amount < 0 && self.sale.is_some(),
+            Status::PartlyRefunded | Status::Refunded => self.amount < 0,
+            Status::Unpaid | Status::Void => false,
         }
     }
 
-    pub(crate) async fn record(&self, entries: &[Entry]) -> Result<Recording, RecordError> {
-        self.chain.record_entries(&self.key, self.program.merchant, entries).await
+    pub(crate) fn into_sale(self, per: Per) -> Result<Sale<String>, String> {
+        let points = per.points(self.amount)?;
+        let (points, refund) = match self.status {
+            _ if self.is_refund() => (-points.abs(), Some(Refund::Of { sale: self.sale, ordinal: 1 })),
+            Status::Unpaid => (0, None),
+            Status::Void => (0, Some(Refund::Leaves(0))),
+            // The award is recorded too, so that a delayed webhook about the payment finds its reference used.
+            Status::Refunded => (points, Some(Refund::Leaves(0))),
+            _ if self.refunded != 0 && self.amount > 0 => {
+                let kept = per.points((self.amount - self.refunded.abs()).max(0))?;
+                (points, Some(Refund::Leaves(kept.unsigned_abs())))
+            }
+            Status::PartlyRefunded => {
+                return Err("the sale is partly refunded, but no field has the refunded amount".into());
+            }
+            _ if self.sale.as_ref().is_some_and(|sale| *sale != self.reference) && self.amount > 0 => {
+                return Err("it names an earlier sale as a refund does, but its amount is positive".into());
+            }
+            _ => (points, None),
+        };
+        Ok(Sale { reference: self.reference, member: self.member, points, refund })
     }
 }

@@ -1,3 +1,5 @@
+mod sources;
+
 use wmall_chain_runtime::points::MemberId;
 use wmall_ledger::AccountId;
 
@@ -111,16 +113,20 @@ fn a_mark_that_could_separate_thousands_needs_evidence() {
         ["0.5", "0,5"].map(|evidence| awarded(&format!("1;1;1.234\n2;1;{evidence}"), None)),
         [Ok(1), Ok(1234)]
     );
-    assert_eq!(read(b"reference,member,amount\n1,1,1.234", None).unwrap().points_awarded, 1);
+    assert!(read(b"reference,member,amount\n1,1,25.000", None).unwrap_err().contains("ambiguous"));
     assert!(read(b"reference,member,amount\n1,1,\"1,234\"", None).unwrap_err().contains("ambiguous"));
 }
 
 #[test]
 fn the_queue_survives_a_restart_and_sets_damaged_files_aside() {
     let (directory, merchant) = (tempfile::tempdir().unwrap(), AccountId([1; 32]));
-    let open = |merchant| Queue::open(directory.path(), &merchant);
-    let sale =
-        |reference: &str, points| Queued { reference: reference.into(), member: MemberId([2; 16]), points };
+    let open = |merchant| Queue::<Queued>::open(directory.path(), &merchant);
+    let sale = |reference: &str, points| Queued {
+        reference: reference.into(),
+        member: Some(MemberId([2; 16])),
+        points,
+        refund: None,
+    };
     let mut queue = open(merchant).unwrap();
     let pushed =
         [sale("../a", 1), sale("b", -2), sale("b", -2), sale("b", 3)].map(|sale| queue.push(&sale).unwrap());
@@ -129,14 +135,14 @@ fn the_queue_survives_a_restart_and_sets_damaged_files_aside() {
         ([Pushed::Stored, Pushed::Stored, Pushed::Stored, Pushed::Conflict], 2)
     );
     assert!(open(merchant).is_err(), "the directory is locked");
-    queue.pop(1).unwrap();
+    queue.remove(0).unwrap();
     drop(queue);
     for name in ["damaged.json", "interrupted.json.new"] {
         std::fs::write(directory.path().join("pending").join(name), "{").unwrap();
     }
     assert!(open(AccountId([3; 32])).is_err(), "it belongs to another merchant");
     let mut queue = open(merchant).unwrap();
-    assert_eq!((queue.front(9).unwrap(), queue.rejected().unwrap()), (vec![sale("b", -2)], 1));
+    assert_eq!((queue.read(0, 9).unwrap(), queue.rejected().unwrap()), (vec![sale("b", -2)], 1));
     queue.reject(0, "used").unwrap();
     queue.push(&sale("b", 3)).unwrap();
     queue.reject(0, "used").unwrap();

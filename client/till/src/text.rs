@@ -1,23 +1,68 @@
 //! Decodes an export's bytes into lines that end with a line feed.
 
-use std::io::{self, Cursor, Read};
+use std::io::{self, Read, Seek};
 
-use encoding_rs::{UTF_16BE, UTF_16LE, WINDOWS_1252};
+use encoding_rs::{UTF_8, WINDOWS_1252};
 use encoding_rs_io::DecodeReaderBytesBuilder;
 
-/// Returns the input without a byte order mark, transcoded if it is UTF-16. Other bytes pass unchanged; see [`field`].
-pub(crate) fn decoded<'a>(mut input: impl Read + 'a) -> io::Result<impl Read + 'a> {
+use crate::amount::DecimalMark;
+use crate::encoding::{Detected, Encoding, detect};
+use crate::error::{TillError, invalid};
+use crate::workbook;
+
+const MAX_BYTES: u64 = 8 << 30;
+/// The bytes within which a text must have the end of a line.
+const START: u64 = 4 << 20;
+
+/// What a file does not reveal about itself.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct FileOptions {
+    /// The decimal mark of its amounts.
+    pub decimal: Option<DecimalMark>,
+    /// The encoding of a CSV file. A byte order mark takes precedence.
+    pub encoding: Option<Encoding>,
+    /// The sheet of a workbook.
+    pub sheet: Option<String>,
+}
+
+/// Returns a file as CSV in UTF-8, and its encoding unless it is a workbook. Windows-1252 is left to [`field`], because
+/// a file that was pasted together can mix it with UTF-8.
+pub(crate) fn decoded(
+    mut input: impl Read,
+    options: &FileOptions,
+) -> Result<(Box<dyn Read>, Option<Detected>), TillError> {
     let mut start = Vec::new();
-    input.by_ref().take(2).read_to_end(&mut start)?;
-    let unmarked = match start[..] {
-        [1..=255, 0] => Some(UTF_16LE),
-        [0, 1..=255] => Some(UTF_16BE),
-        _ => None,
+    input.by_ref().take(START).read_to_end(&mut start)?;
+    let is_workbook = start.starts_with(b"PK\x03\x04");
+    if start.starts_with(b"\xd0\xcf\x11\xe0") || start.starts_with(b"\x1f\x8b") {
+        return Err(invalid(
+            1,
+            "this is an xls workbook, or an encrypted or compressed file",
+            "save it as xlsx or CSV",
+        ));
+    }
+    if start.len() as u64 == START && !is_workbook && !start.iter().any(|byte| b"\r\n".contains(byte)) {
+        return Err(invalid(1, "the row has more than 1 MiB", "export the file as CSV"));
+    }
+    let mut file = crate::repeats::temporary()?;
+    if io::copy(&mut start.chain(input).take(MAX_BYTES), &mut file)? == MAX_BYTES {
+        return Err(invalid(1, "the file has more than 8 GiB", "split it"));
+    }
+    file.rewind()?;
+    let detected = match options.encoding.filter(|_| encoding_rs::Encoding::for_bom(&start).is_none()) {
+        _ if is_workbook => {
+            file = workbook::to_csv(file, options.sheet.as_deref())?;
+            None
+        }
+        Some(Encoding(encoding)) => Some(Detected { encoding, doubt: None, is_mixed: false }),
+        None => Some(detect(&file)?),
     };
-    let mut builder = DecodeReaderBytesBuilder::new();
-    let source =
-        builder.encoding(unmarked).utf8_passthru(true).strip_bom(true).build(Cursor::new(start).chain(input));
-    Ok(LineFeeds { source, is_after_return: false })
+    file.rewind()?;
+    let encoding = detected.as_ref().map_or(UTF_8, |found| found.encoding);
+    let encoding = Some(encoding).filter(|found| *found != WINDOWS_1252 || options.encoding.is_some());
+    let source = DecodeReaderBytesBuilder::new().encoding(encoding).strip_bom(true).build(file);
+    Ok((Box::new(LineFeeds { source, is_after_return: false }), detected))
 }
 
 /// Decodes a field as UTF-8, or else as Windows-1252, and trims it.
@@ -26,7 +71,10 @@ pub(crate) fn field(bytes: &[u8]) -> String {
         .map_or_else(|_| WINDOWS_1252.decode_without_bom_handling(bytes).0, Into::into);
     let text = text.trim_matches(|c: char| c.is_whitespace() || c == '\u{feff}' || c == '\u{1a}');
     // The CSV reader keeps the quotes of a field that has a space before them.
-    text.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).unwrap_or(text).into()
+    text.strip_prefix('"')
+        .and_then(|rest| rest.strip_suffix('"'))
+        .unwrap_or(text)
+        .replace(workbook::BREAK, "\n")
 }
 
 /// Replaces CRLF and CR with LF.

@@ -1,5 +1,6 @@
 //! Tests the explorer's figures, proofs and roles over HTTP, the same roles as RPC tokens, and the pages in Chromium.
 
+use jsonrpsee::core::client::ClientT;
 use serde_json::json;
 use wmall_chain_api::{ActivityFilter, Feed, PlaceView, Subject};
 use wmall_chain_runtime::points::{Change, Customer, Entry};
@@ -155,6 +156,13 @@ async fn check_tokens(cluster: &Cluster, scene: &Scene) {
             ("batch", "hsx", rpc.receipt(*batch).await.err()),
             ("supply", "sx", activity(Feed::Supply(2)).await.err()),
             ("staff", "sx", rpc.query("members".into(), json!({ "staff": shop.id() })).await.err()),
+            ("holders", "x", rpc.holders(2, None).await.err()),
+            ("relayed", "x", rpc.request::<Value, _>(&format!("chain_account@{own}"), [own]).await.err()),
+            (
+                "relayed for another",
+                "",
+                rpc.request::<Value, _>(&format!("chain_account@{}", bob.address), [own]).await.err(),
+            ),
             ("whole block", "x", rpc.block_proof(1).await.err()),
         ] {
             let result = result.map(|error| ChainError::from(error).to_string());
@@ -182,12 +190,25 @@ async fn the_explorer_and_rpc_tokens_show_each_role_its_own_figures() {
     let visitor = Browser::new(&cluster.folder());
     let account = format!("/accounts/{}", scene.alice.address);
     for stranger in [&visitor, &signed_in(cluster, &scene.bob)] {
-        for path in
-            [format!("{account}/history.csv"), account.clone(), format!("/merchants/{}", scene.shop.address)]
-        {
+        for path in [
+            "/assets/TEA/holders".into(),
+            format!("{account}/history.csv"),
+            account.clone(),
+            format!("/merchants/{}", scene.shop.address),
+        ] {
             assert_says(&stranger.request(&format!("GET {path}"), "").0, " 403 ");
         }
     }
+    let auditor = signed_in(cluster, &User::operator(cluster));
+    let holders = auditor.json("/assets/TEA/holders");
+    assert_eq!([0, 1, 2].map(|at| holders["holders"][at]["balance"]["units"].clone()), ["777", "375", "25"]);
+    assert_says(&auditor.json("/")["transactions"][0].to_string(), "25 TEA");
+    assert_eq!(visitor.json("/")["transactions"][0]["summary"], Value::Null);
+    let call = json!({ "id": 1, "method": "chain_account", "params": [scene.alice.address] });
+    assert_says(
+        &String::from_utf8(visitor.request("POST /app/rpc/0", &call.to_string()).1).unwrap(),
+        "role may not",
+    );
     cluster.devnet("kill", "validator-1", &[]);
     assert_eq!(visitor.json("/assets/TEA")["supply"]["amount"], "1177");
 }
@@ -234,8 +255,18 @@ async fn consumers_merchants_and_the_council_work_in_a_browser() {
     operator.add_to(&mut decision);
     assert_eq!(chain.send(&decision).await.unwrap().receipt.code, 0);
 
+    in_browser(cluster, "journeys");
+}
+
+#[test]
+#[ignore = "test-all: needs Chromium"]
+fn customers_and_cashiers_use_their_phones_in_both_languages() {
+    in_browser(&up_with_merchants(&["2", "--explorer", "--production"]), "phones");
+}
+
+fn in_browser(cluster: &Cluster, script: &str) {
     let output = std::process::Command::new("node")
-        .arg(wmall_tests::repository().join("tests/browser/journeys.mjs"))
+        .arg(wmall_tests::repository().join(format!("tests/browser/{script}.mjs")))
         .args([wmall_tests::binary(), cluster.folder()])
         .output()
         .expect("no node; `make test-tools` installs it");

@@ -115,8 +115,8 @@ fn the_python_and_typescript_packages_work_outside_the_checkout() {
 
 #[test]
 #[ignore = "test-all: needs Python and Node.js"]
-fn both_packages_work_with_a_holders_token_and_a_rotated_key() {
-    let cluster = &super::points::up_in_production(&["1"]);
+fn both_packages_work_for_a_holder_with_a_rotated_key_and_for_a_till() {
+    let cluster = &super::points::up_in_production(&["1", "--explorer"]);
     let installed = Installed::new(cluster);
     let alice = User::new(cluster, "alice");
     let shop = KeyFile::load(User::of_devnet(cluster, "merchant-1").key.as_ref()).unwrap();
@@ -136,4 +136,20 @@ fn both_packages_work_with_a_holders_token_and_a_rotated_key() {
 cp "$REPOSITORY"/tests/sdk/holder.* . && python holder.py && NODE_EXTRA_CA_CERTS=$WMALL_CA node holder.mjs"#
     ));
     assert_eq!(printed, "1 partial\n1 partial\n");
+
+    let net = cluster.path("net");
+    cluster.run(&["devnet", "party", "till", "--staff", "--dir", &net]);
+    let till = User::of(cluster, format!("{net}/parties/till/account.key"));
+    let shop = User::of_devnet(cluster, "merchant-1");
+    shop.sends(
+        cluster,
+        &["member", "staff", "set", &till.address, "--right", "till", "--daily-limit", "9000"],
+    );
+    cluster.run(&["points", "secret", "--key", &shop.key, "-O", &format!("{net}/member.secret")]);
+    installed.shell(&format!(
+r#"export WMALL_KEY={net}/parties/till/account.key WMALL_TOKEN=$(cat {net}/parties/till/rpc.token) WMALL_MERCHANT=TEA
+export WMALL_CA={authority} NODE_EXTRA_CA_CERTS={authority} WMALL_MEMBER_SECRET={net}/member.secret WMALL_EXPLORER=$(cat {net}/explorer.url)
+cp source/client/*/examples/till.* .
+tsc --strict --skipLibCheck --module nodenext --typeRoots js/node_modules/@types till.ts
+node customer.mjs python till.py && node customer.mjs node till.js"#));
 }

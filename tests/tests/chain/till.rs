@@ -43,7 +43,7 @@ fn an_import_counts_once_despite_kills() {
     let (mut text, mut nets) = ("Reference;Member;Amount\r\n".to_string(), [0i64; 50]);
     for row in 0..8000i64 {
         let (member, pounds) = (row * 7 % 50, row * 31 % 101 - 50);
-        text += &format!("R{row};{member};{pounds},99\r\n");
+        text += &format!("R{row};M{member};{pounds},99\r\n");
         nets[member as usize] += pounds;
     }
     let file = cluster.write("sales.csv", text.as_bytes());
@@ -55,9 +55,12 @@ fn an_import_counts_once_despite_kills() {
     let total = |sign: i64| json!(nets.iter().map(|net| (sign * net).max(0)).sum::<i64>().to_string());
     assert_eq!((&points["supply"], &points["debt"]), (&total(1), &total(-1)));
     for (member, net) in nets.into_iter().enumerate().take(5) {
-        assert_eq!(card(cluster, &shop, &member.to_string()), (net.max(0), (-net).max(0)));
+        assert_eq!(card(cluster, &shop, &format!("M{member}")), (net.max(0), (-net).max(0)));
     }
-    assert_says(&import(&file, "2"), "line 2: the reference \"R0\" was recorded before");
+    assert_says(
+        &import(&cluster.write("start.csv", b"reference,member,amount\nR0,M0,-50.99"), "2"),
+        "line 2: the reference \"R0\" was recorded before",
+    );
 }
 
 #[test]
@@ -108,12 +111,18 @@ impl Drop for Connector {
 
 impl Connector {
     pub(crate) fn start(cluster: &Cluster, shop: &User) -> Self {
+        Self::start_with(cluster, shop, &[])
+    }
+
+    fn start_with(cluster: &Cluster, shop: &User, options: &[&str]) -> Self {
         let secret = cluster.write("webhook.secret", format!("{SECRET}\r\n").as_bytes());
         let mut command = Command::new(wmall_tests::binary());
         command
-            .args(["--config", &cluster.config(), "--timeout", "5s"])
+            .args(["--config", &cluster.signer_config(&["--key", &shop.key]), "--timeout", "5s"])
             .args(words("points connector run --per 2 --listen 127.0.0.1:0"));
-        command.args(["--key", &shop.key, "--dir", &cluster.path("queue"), "--webhook-secret", &secret]);
+        command
+            .args(["--key", &shop.key, "--dir", &cluster.path("queue"), "--webhook-secret", &secret])
+            .args(options);
         let (mut child, mut line) = (command.stdout(Stdio::piped()).spawn().unwrap(), String::new());
         BufReader::new(child.stdout.take().unwrap()).read_line(&mut line).unwrap();
         Self(child, line.split('/').nth(2).unwrap().into())
@@ -124,7 +133,8 @@ impl Connector {
         let (body, key) = (body.to_string(), hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes()));
         let signature = Hex(hmac::sign(&key, body.as_bytes()).as_ref().try_into().unwrap());
         let head = format!(
-            "Host: till\r\nConnection: close\r\nX-Wmall-Signature: sha256={signature}\r\nContent-Length: {}",
+            "Host: till\r\nConnection: close\r\nX-Wmall-Signature: sha256={signature}\r\nX-WC-Webhook-Signature: {}\r\nContent-Length: {}",
+            json!(wmall_chain_api::Bytes(signature.0.into())).as_str().unwrap(),
             body.len()
         );
         let (mut stream, mut status) = (std::net::TcpStream::connect(&self.1).unwrap(), [0; 12]);
@@ -182,4 +192,103 @@ fn accepted_webhooks_survive_a_halted_chain_and_a_kill() {
     assert_says(&std::fs::read_to_string(&rejected).unwrap(), "used");
     std::fs::remove_file(rejected).unwrap();
     connector.wait_for_health(&[" 200 "]);
+}
+
+/// Accepts one notice, checks its signature, and responds with `status`.
+fn receive_notice(listener: &std::net::TcpListener, status: u16) -> Value {
+    let mut accepted = None;
+    listener.set_nonblocking(true).unwrap();
+    wait_until("a notice arrives", LONG, || {
+        accepted = listener.accept().ok();
+        accepted.is_some()
+    });
+    let (mut stream, _) = accepted.unwrap();
+    let mut request = Vec::new();
+    BufReader::new(&stream).read_until(b'}', &mut request).unwrap();
+    write!(stream, "HTTP/1.1 {status} -\r\nConnection: close\r\nContent-Length: 0\r\n\r\n").unwrap();
+    let (head, body) = std::str::from_utf8(&request).unwrap().split_once("\r\n\r\n").unwrap();
+    let tag = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, SECRET.as_bytes()), body.as_bytes());
+    assert_says(head, &format!("sha256={}", Hex(tag.as_ref().try_into().unwrap())));
+    serde_json::from_str(body).unwrap()
+}
+
+#[test]
+fn a_shops_system_and_the_ledger_stay_in_step() {
+    let cluster = &up_in_production(&["2"]);
+    let shop = User::of_devnet(cluster, "merchant-1");
+    let with_file = |command: &str, text: &str| {
+        format!("points {command} {}", cluster.write("file.csv", text.as_bytes()))
+    };
+    let run = |command: &str| cluster.json(&[&words(command)[..], &["--key", &shop.key]].concat());
+    let opening = with_file("connector opening", "member,points\n1,100\n2,-5\n");
+    assert_eq!([(); 2].map(|()| run(&opening)["recorded"].clone()), [2, 0]);
+    let till = User::new(cluster, "till");
+    shop.sends(cluster, &words(&format!("member staff set {} --right till --daily-limit 500", till.address)));
+    let secret = cluster.path("member.secret");
+    cluster.run(&["points", "secret", "--key", &shop.key, "-O", &secret]);
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let options = format!(
+        "--profile woocommerce --merchant TEA --member-secret {secret} --notify-url http://{} --members {}",
+        listener.local_addr().unwrap(),
+        cluster.write("members.txt", b"1\r\n2\r\n"),
+    );
+    let connector = Connector::start_with(cluster, &till, &words(&options));
+
+    // A receipt with a redemption also earns, and rejected rows block no other.
+    shop.sends(cluster, &words("points redeem --member 1 --points 10 --reference R3"));
+    assert_eq!(receive_notice(&listener, 500)["reference"], "R3");
+    drop(connector);
+    shop.sends(cluster, &words("points award --member 9 --points 1 --reference used"));
+    let rows = "reference,member,amount,original reference\nC1,,-5,R3\nused,2,7,\nR3,1,30,\nC2,2,-1,lost\nR4,2,40,\n";
+    for _ in 0..2 {
+        assert_says(&shop.fails(cluster, &words(&with_file("import --per 1", rows))), "2 bad rows");
+    }
+    // A notice that the killed connector had begun may wait in the listener's backlog.
+    while listener.accept().is_ok() {}
+    let connector = Connector::start_with(cluster, &till, &words(&options));
+    let notice = || {
+        let notice = receive_notice(&listener, 200);
+        json!([notice["kind"], notice["points"], notice["member"], notice["proven"]])
+    };
+    assert_eq!(notice(), json!(["redeemed", "10", "1", true]));
+
+    // Webhooks repeat and overtake each other. The first order exceeds the till's daily limit.
+    for (id, status, total, refunded) in [
+        (1, "processing", 9000, 0),
+        (2, "processing", 60, 0),
+        (2, "completed", 60, -10),
+        (2, "completed", 60, -20),
+        (2, "completed", 60, -10),
+        (3, "refunded", 8, -8),
+        (3, "processing", 8, 0),
+        (4, "processing", 8, 0),
+        (4, "cancelled", 8, 0),
+    ] {
+        let order = json!({ "id": id, "status": status, "customer_id": 7, "total": total, "refunds": [{ "total": refunded }] });
+        assert_eq!(connector.post(SECRET, &order), 202);
+    }
+    connector.wait_for_health(&["\"queued\":1,", "\"rejected\":0", "daily limit"]);
+    wait_until("the orders are recorded", LONG, || card(cluster, &shop, "7") == (20, 0));
+    assert_eq!(run(&with_file("connector compare", "member,points\n1,115\n2,35\n7,20\n9,1"))["equal"], 4);
+    assert_says(
+        &shop.fails(cluster, &words(&with_file("connector compare", "member,points\n1,115\n2,35\n7,20"))),
+        "differ",
+    );
+
+    let alice = User::new(cluster, "alice");
+    shop.sends(cluster, &words(&format!("points link offer --member 2 {}", alice.address)));
+    alice.sends(cluster, &words("points link accept TEA"));
+    alice.sends(cluster, &words("exchange convert TEA NOODLE --points 8"));
+    assert_eq!(notice(), json!(["sold", "8", "2", true]));
+    let bill = wmall_chain_runtime::bills::Bill {
+        merchant: User::of_devnet(cluster, "merchant-2").id(),
+        reference: "b".into(),
+        units: 300,
+        in_points: false,
+    };
+    let convert = vec![wmall_chain_runtime::mall::Conversion { merchant: shop.id(), units: 3, limit: 0 }];
+    let pay = wmall_chain_runtime::bills::Act::Pay { bill, convert, until_ms: u64::MAX }.body();
+    let key = KeyFile::load(alice.key.as_ref()).unwrap();
+    tokio::runtime::Runtime::new().unwrap().block_on(client(cluster).act(&key, pay)).unwrap();
+    assert_eq!(notice(), json!(["sold", "3", "2", false]));
 }

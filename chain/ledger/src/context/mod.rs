@@ -219,6 +219,12 @@ impl Context<'_, '_> {
         if self.has_trespassed { Err(Fault::Forbidden) } else { Ok(()) }
     }
 
+    /// Whether the keys of an account have signed the transaction.
+    pub fn is_signed_by(&self, account: &AccountId) -> bool {
+        let Authority::Transaction(transaction) = self.authority else { return false };
+        self.charge(READ_WORK) && signed_for(self.state, transaction, account).is_some()
+    }
+
     /// Returns the module's own account with this name, which the module may debit.
     pub fn pot(&mut self, name: &str) -> AccountId {
         let pot = money::pot(self.module, name);

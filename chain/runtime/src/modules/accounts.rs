@@ -37,4 +37,5 @@ pub fn is_audited(key: &Key) -> bool {
         || wmall_ledger::is_reserved(&id)
             && !crate::payments::REFERENCES.contains(key)
             && !points::ENTRIES.contains(key)
+            && !crate::bills::PAYMENTS.contains(key)
 }

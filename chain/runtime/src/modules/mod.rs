@@ -35,5 +35,6 @@ impl Registry for Modules {
         AnyModule::of::<privacy::credentials::Credentials>(),
         AnyModule::of::<privacy::shielded::Shielded>(),
         AnyModule::of::<core::recovery::Recovery>(),
+        AnyModule::of::<loyalty::bills::Bills>(),
     ];
 }

@@ -24,3 +24,4 @@ pub(crate) const PRIVATE_MODULE: u16 = 19;
 pub(crate) const CREDENTIALS_MODULE: u16 = 20;
 pub(crate) const SHIELDED_MODULE: u16 = 21;
 pub(crate) const RECOVERY_MODULE: u16 = 22;
+pub(crate) const BILLS_MODULE: u16 = 23;

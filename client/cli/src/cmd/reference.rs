@@ -114,6 +114,7 @@ const OWN_CODES: [[&str; 2]; 6] = [
     ["`bad_config`", "The configuration is missing or invalid. The error names the file and the setting."],
     ["`local`", "A local file cannot be read or written."],
     ["`invalid_file`", "An imported file has an invalid row or header."],
+    ["`mismatch`", "A merchant's own balances differ from the ledger."],
     ["`invalid_draft`", "A draft would fail, or this key may not sign it."],
     ["`refused`", "A validator rejected the request, or the token may not make it."],
 ];

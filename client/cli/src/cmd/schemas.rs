@@ -218,6 +218,8 @@ fn of_loyalty(all: &mut Outputs) {
     all.add::<program::Shown>(&["points show"]);
     all.add::<customers::Balance>(&["points balance"]);
     all.add::<till::Imported>(&["points import"]);
+    all.add::<super::loyalty::connector::OpeningBalances>(&["points connector opening"]);
+    all.add::<wmall_till::Comparison>(&["points connector compare"]);
     all.add::<reserve::Backing>(&["reserve show"]);
     all.add::<Vec<reserve::Withdrawal>>(&["reserve withdrawals"]);
     all.add::<exchange::Quote>(&["exchange quote"]);

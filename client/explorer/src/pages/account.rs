@@ -16,6 +16,7 @@ use super::path::ROWS;
 use crate::cells::{self, account_path};
 use crate::error::Result;
 use crate::http::Params;
+use crate::language::tr;
 use crate::site::Visit;
 
 /// Maximum number of balances whose rates one page looks up.
@@ -69,7 +70,7 @@ pub(crate) async fn balances(visit: &Visit<'_>, account: AccountId, query: &Para
     );
     let more = view.next.map(|after| Block::Links(vec![("more_balances", format!("{path}?after={after}"))]));
     let limit = (assets.len() > BALANCES)
-        .then(|| Block::text(format!("Only the first {BALANCES} balances are valued.")));
+        .then(|| Block::text(tr!("Only the first {} balances are valued.", BALANCES)));
     Ok(Balances { assets, total, blocks: [table].into_iter().chain(limit).chain(more).collect() })
 }
 
@@ -119,11 +120,9 @@ pub(super) async fn page(visit: &Visit<'_>, account: AccountId, query: &Params) 
     .concat();
     let facts =
         vec![("address", cells::id(account.address())), ("total_value", cells::point(balances.total))];
-    Ok(Document::new(
-        visit.names.name(&account).map_or("Account".into(), |name| format!("Account of {name}")),
-    )
-    .tabs(tabs(visit, &account))
-    .section("", [Block::Facts(facts)])
-    .section("Balances", balances.blocks)
-    .section("History", history))
+    Ok(Document::new(visit.names.name(&account).map_or("Account".into(), |name| tr!("Account of {}", name)))
+        .tabs(tabs(visit, &account))
+        .section("", [Block::Facts(facts)])
+        .section("Balances", balances.blocks)
+        .section("History", history))
 }

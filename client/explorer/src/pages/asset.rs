@@ -8,7 +8,7 @@ use wmall_chain_runtime::point::BPS;
 use wmall_chain_runtime::points::Program;
 use wmall_chain_runtime::reserve::Backing;
 use wmall_chain_runtime::settlement::{Deposit, obstacle};
-use wmall_ledger::{Receipt, decode};
+use wmall_ledger::{AccountId, Receipt, decode};
 use wmall_pages::{Block, Cell, Document, Plot, Shape, show_time};
 use wmall_runtime::clock::now_ms;
 
@@ -16,6 +16,7 @@ use super::path::paged;
 use crate::cells::{self, badge, name_of, none};
 use crate::error::{Result, not_found, sentence};
 use crate::http::Params;
+use crate::language::{tr, word};
 use crate::names::Asset;
 use crate::site::Visit;
 use crate::words::{percent, price};
@@ -79,9 +80,9 @@ impl Market {
         let all = [
             obstacle.map(|code| sentence(&wmall_chain_runtime::explain(code))),
             due.map(|by| {
-                format!("The deposit is below its requirement, and must be covered by {}.", show_time(by))
+                tr!("The deposit is below its requirement, and must be covered by {} UTC.", show_time(by))
             }),
-            expiry.map(|until| format!("The rate expired on {}.", show_time(until))),
+            expiry.map(|until| tr!("The rate expired on {} UTC.", show_time(until))),
         ];
         all.into_iter().flatten().map(Block::Notice).collect()
     }
@@ -147,7 +148,7 @@ async fn rate_history(visit: &Visit<'_>, asset: &Asset) -> Result<Vec<Block>> {
     let points = prices
         .iter()
         .map(|(from_ms, price, _)| (*from_ms, *price as f64 / 10f64.powi(PRICE_DECIMALS.into())));
-    let (series, span_ms) = (vec![("rate", points.collect())], (first.0, end + (end - first.0) / 10));
+    let (series, span_ms) = (vec![(word("rate"), points.collect())], (first.0, end + (end - first.0) / 10));
     let rows = prices.iter().rev().take(10).map(|(from_ms, price, receipt)| {
         [cells::time(*from_ms), cells::transaction(receipt.id), price_cell(*price)]
     });
@@ -215,6 +216,9 @@ pub(super) async fn page(visit: &Visit<'_>, name: &str) -> Result<Document> {
         ("asset_id", cells::count(asset.id.0.into())),
     ];
     let mut links = vec![("proof_file", format!("/assets/{key}/proof"))];
+    links.extend(
+        visit.viewer.may_see(Audience::Auditors).then(|| ("holders", format!("/assets/{key}/holders"))),
+    );
     links.extend(visit.is_traded(asset.id).then(|| ("order_book", format!("/market/{key}"))));
     let page = Document::new(if asset.name == key { key } else { format!("{} ({key})", asset.name) });
     let Some(program) = program else {
@@ -254,4 +258,28 @@ pub(super) async fn page(visit: &Visit<'_>, name: &str) -> Result<Document> {
         .section("", head)
         .half("Details", [Block::Facts(facts)])
         .half("Rate history", rate_history(visit, asset).await?))
+}
+
+pub(super) async fn holders(visit: &Visit<'_>, name: &str, query: &Params) -> Result<Document> {
+    visit.require(Audience::Auditors)?;
+    let asset = find(visit, name)?;
+    let key = visit.names.key(asset.id);
+    let mut page = visit.rpc.holders(asset.id.0, query.optional("after")?).await?;
+    page.holders.sort_by_key(|holder| std::cmp::Reverse(holder.balance));
+    let listed = page.holders.iter().map(|holder| holder.balance).fold(0, u64::saturating_add);
+    let amount = |units| visit.names.amount_cell(asset.id, units);
+    let rows = page
+        .holders
+        .iter()
+        .map(|holder| [visit.account(&AccountId(holder.account.0)), amount(holder.balance)]);
+    let more = page.next.map(|after| ("more", format!("/assets/{key}/holders?after={after}")));
+    let blocks = [
+        Block::Figures(vec![("supply", amount(asset.supply)), ("on_this_page", amount(listed))]),
+        Block::table(("holders", "This page has no holders."), ["account", "balance"], rows),
+        Block::Links(more.into_iter().collect()),
+        Block::text(
+            "Each page is sorted by balance. An account is listed once it has received the asset in an indexed block.",
+        ),
+    ];
+    Ok(Document::new(tr!("Holders of {}", key)).section("", blocks))
 }

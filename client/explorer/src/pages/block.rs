@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
 use wmall_archive::{ArchiveName, Kind, long_bucket, short_bucket};
-use wmall_chain_api::ChainApiClient;
+use wmall_chain_api::{BlockView, ChainApiClient};
 use wmall_chain_runtime::Sight;
 use wmall_client::{Client, Source};
 use wmall_ledger::{FinalReceipt, Receipt, Transaction, TransactionId, decode, read_batch};
@@ -13,11 +13,11 @@ use wmall_pages::{Block, Cell, Document};
 use wmall_proto::chunk::PieceState;
 use wmall_rbft::{ChainId, Sequence};
 
-use super::chain::stage;
 use super::path::paged;
 use crate::cells::{self, badge, count};
 use crate::error::Result;
 use crate::http::Params;
+use crate::language::tr;
 use crate::names::{grouped, short};
 use crate::site::Visit;
 use crate::words;
@@ -30,6 +30,10 @@ const STORE_TIMEOUT: Duration = Duration::from_secs(5);
 
 type Contents = BTreeMap<TransactionId, (Receipt, Option<Transaction>)>;
 type Failure = Box<dyn std::error::Error + Send + Sync>;
+
+pub(super) fn stage(is_final: bool) -> Cell {
+    if is_final { badge("final", "stable") } else { badge("ordered", "warning") }
+}
 
 /// Finds the sealed or tail segment that has a block, and the disks that hold it.
 async fn place(
@@ -66,7 +70,7 @@ async fn place(
         let kind = if kind == Kind::Segment { "sealed" } else { "tail" };
         let facts = vec![
             ("redundancy", badge(grade, grade)),
-            ("segment", Cell::text(format!("{kind}, blocks {} to {}", name.first, name.last))),
+            ("segment", Cell::text(tr!("{}, blocks {} to {}", kind, name.first, name.last))),
             ("bucket", cells::id(bucket)),
             ("cid", cells::id(name.file)),
             ("chunks", count(manifest.chunks().len() as u64)),
@@ -76,7 +80,7 @@ async fn place(
         });
         let table = Block::table(("disks", ""), ["node", "disk", "live_pieces", "unavailable_pieces"], rows);
         let limit = (manifest.chunks().len() > CHUNKS)
-            .then(|| Block::text(format!("The table covers the first {CHUNKS} chunks.")));
+            .then(|| Block::text(tr!("The table covers the first {} chunks.", CHUNKS)));
         return Ok([Block::Facts(facts), table].into_iter().chain(limit).collect());
     }
     Ok(vec![Block::text("The validators have not archived this block yet.")])
@@ -94,7 +98,7 @@ async fn in_store(visit: &Visit<'_>, height: u64) -> Vec<Block> {
         Some(store) => {
             match tokio::time::timeout(STORE_TIMEOUT, place(store, &genesis.id(), Sequence(height))).await {
                 Ok(Ok(blocks)) => blocks,
-                Ok(Err(why)) => vec![Block::Notice(format!("The store cannot locate the block: {why}."))],
+                Ok(Err(why)) => vec![Block::Notice(tr!("The store cannot locate the block: {}.", why))],
                 Err(_) => vec![Block::Notice("The store does not respond.".into())],
             }
         }
@@ -126,9 +130,13 @@ async fn some_contents(visit: &Visit<'_>, ids: &[TransactionId]) -> Option<Conte
     found.into_iter().collect()
 }
 
-pub(super) async fn page(visit: &Visit<'_>, height: u64, query: &Params) -> Result<Document> {
-    let (block, path) = (visit.rpc.block(Some(height)).await?, format!("/blocks/{height}"));
-    let (ids, links) = paged(block.transactions.iter().map(|id| TransactionId(id.0)), &path, query)?;
+/// Returns the id and the summary of some transactions of a block, as far as the caller may see them.
+pub(super) async fn summaries(
+    visit: &Visit<'_>,
+    block: &BlockView,
+    ids: Vec<TransactionId>,
+) -> Vec<[Cell; 2]> {
+    let height = block.height;
     let contents = match block.transactions.len() {
         _ if ids.is_empty() => None,
         ..=SMALL_BLOCK => contents(visit, height).await,
@@ -146,7 +154,7 @@ pub(super) async fn page(visit: &Visit<'_>, height: u64, query: &Params) -> Resu
             (Sight::Nothing, _) => {
                 return [
                     Cell::new(short(&id.to_string()), id.to_string()).class("id"),
-                    Cell::new("Private", serde_json::Value::Null),
+                    Cell::new(tr!("Private"), serde_json::Value::Null),
                 ];
             }
             (Sight::OwnPart, _) => words::effects(&visit.names, &visit.viewer.own_part(receipt)),
@@ -155,6 +163,13 @@ pub(super) async fn page(visit: &Visit<'_>, height: u64, query: &Params) -> Resu
         };
         [cells::transaction(id), cells::words(text)]
     });
+    rows.collect()
+}
+
+pub(super) async fn page(visit: &Visit<'_>, height: u64, query: &Params) -> Result<Document> {
+    let (block, path) = (visit.rpc.block(Some(height)).await?, format!("/blocks/{height}"));
+    let (ids, links) = paged(block.transactions.iter().map(|id| TransactionId(id.0)), &path, query)?;
+    let rows = summaries(visit, &block, ids).await;
     let table = Block::table(("transactions", "This block has no transactions."), ["id", "summary"], rows);
     let facts = vec![
         ("height", count(height)),
@@ -170,7 +185,7 @@ pub(super) async fn page(visit: &Visit<'_>, height: u64, query: &Params) -> Resu
         (height < visit.status.height).then(|| ("next_block", format!("/blocks/{}", height + 1))),
         block.is_final.then(|| ("proof_file", format!("{path}/proof"))),
     ];
-    Ok(Document::new(format!("Block {}", grouped(height, 0)))
+    Ok(Document::new(tr!("Block {}", grouped(height, 0)))
         .section("", [Block::Facts(facts), Block::Links(related.into_iter().flatten().collect())])
         .section("Transactions", [table, links])
         .section("Place in the store", in_store(visit, height).await))

@@ -1,30 +1,53 @@
 //! The chain's head with its validators, and the list of blocks.
 
 use serde_json::json;
-use wmall_chain_api::{ChainApiClient, StatusView};
+use wmall_chain_api::{BlockView, ChainApiClient, StatusView};
+use wmall_ledger::TransactionId;
 use wmall_pages::{Block, Cell, Document};
 use wmall_proto::health::span;
 use wmall_runtime::clock::now_ms;
 
+use super::block::{stage, summaries};
 use super::path::ROWS;
 use crate::cells::{self, badge, count, none};
 use crate::error::Result;
 use crate::http::Params;
+use crate::language::tr;
 use crate::names::short;
 use crate::site::Visit;
 
-const RECENT: u64 = 8;
+const RECENT: usize = 8;
+/// Maximum number of blocks that one page reads to find those with transactions.
+const SCANNED: usize = 400;
 
-pub(super) fn stage(is_final: bool) -> Cell {
-    if is_final { badge("final", "stable") } else { badge("ordered", "warning") }
+/// Returns the blocks up to `last`, newest first, until `wanted` of them have transactions.
+async fn newest(visit: &Visit<'_>, mut last: u64, wanted: usize) -> Result<Vec<BlockView>> {
+    let mut all = Vec::<BlockView>::new();
+    while last > 0
+        && all.len() < SCANNED
+        && all.iter().filter(|block| !block.transactions.is_empty()).count() < wanted
+    {
+        let count = last.min(all.len().max(wanted).min(100) as u64);
+        last -= count;
+        let page = visit.rpc.blocks(last + 1, count as u32).await?;
+        if page.is_empty() {
+            break;
+        }
+        all.extend(page.into_iter().rev());
+    }
+    Ok(all)
 }
 
-/// Returns the table of up to `rows` blocks that end with `last`, and the link to older ones.
-async fn table(visit: &Visit<'_>, last: u64, rows: u64) -> Result<[Block; 2]> {
-    let first = last.saturating_sub(rows - 1).max(1);
-    let blocks = visit.rpc.blocks(first, (last + 1 - first) as u32).await?;
-    let rows = blocks.iter().rev().map(|block| {
-        let hash = Cell::new(short(&block.hash.to_string()), block.hash.to_string()).class("id");
+/// Returns a table with one row per run of blocks, and the link to older ones.
+fn table<'a>(runs: impl Iterator<Item = &'a [BlockView]>) -> [Block; 2] {
+    let mut first = 0;
+    let rows = Vec::from_iter(runs.map(|run| {
+        let block = &run[0];
+        first = run[run.len() - 1].height;
+        let hash = match run.len() {
+            1 => Cell::new(short(&block.hash.to_string()), block.hash.to_string()).class("id"),
+            count => Cell::text(tr!("{} empty blocks", count)),
+        };
         [
             cells::block(block.height),
             cells::time(block.time_ms),
@@ -32,13 +55,37 @@ async fn table(visit: &Visit<'_>, last: u64, rows: u64) -> Result<[Block; 2]> {
             stage(block.is_final),
             count(block.transactions.len() as u64),
         ]
-    });
+    }));
     let older = (first > 1).then(|| ("older", format!("/blocks?before={first}")));
     let columns = ["height", "time", "hash", "stage", "transactions"];
-    Ok([
+    [
         Block::table(("blocks", "The chain has no blocks yet."), columns, rows),
         Block::Links(older.into_iter().collect()),
-    ])
+    ]
+}
+
+/// Adds the table of blocks. People see neighbouring empty blocks as one row, and JSON has each block.
+fn with_blocks(page: Document, title: &str, all: &[BlockView], rows: usize) -> Document {
+    let folded = all.chunk_by(|one, other| one.transactions.is_empty() && other.transactions.is_empty());
+    table(all.chunks(1).take(rows))
+        .into_iter()
+        .fold(page.section(title, table(folded.take(rows))), Document::with_data)
+}
+
+async fn transactions(visit: &Visit<'_>, blocks: &[BlockView]) -> Block {
+    let mut rows = Vec::new();
+    for block in blocks {
+        let ids = block.transactions.iter().rev().take(RECENT - rows.len()).map(|id| TransactionId(id.0));
+        let found = summaries(visit, block, ids.collect()).await.into_iter();
+        rows.extend(
+            found.map(|[id, summary]| [id, summary, cells::block(block.height), cells::time(block.time_ms)]),
+        );
+    }
+    Block::table(
+        ("transactions", "The recent blocks have no transactions."),
+        ["id", "summary", "block", "time"],
+        rows,
+    )
 }
 
 fn validator((address, status): (String, Option<StatusView>)) -> [Cell; 5] {
@@ -51,7 +98,7 @@ fn validator((address, status): (String, Option<StatusView>)) -> [Cell; 5] {
         _ => "warning",
     };
     let connected =
-        Cell::new(format!("{} of {}", status.connected, status.validators), status.connected).class("number");
+        Cell::new(tr!("{} of {}", status.connected, status.validators), status.connected).class("number");
     [
         Cell::text(&status.name),
         badge(&status.state, grade),
@@ -64,14 +111,14 @@ fn validator((address, status): (String, Option<StatusView>)) -> [Cell; 5] {
 pub(super) async fn head(visit: &Visit<'_>) -> Result<Document> {
     let status = &visit.status;
     let age = now_ms().saturating_sub(status.block_time_ms);
-    let lag = if visit.lag == 0 { "up to date".into() } else { format!("{} blocks behind", visit.lag) };
+    let lag = if visit.lag == 0 { tr!("up to date") } else { tr!("{} blocks behind", visit.lag) };
     let figures = vec![
         ("final_height", if status.final_height == 0 { count(0) } else { cells::block(status.final_height) }),
-        ("last_block", Cell::new(format!("{} ago", span(age)), status.block_time_ms)),
+        ("last_block", Cell::new(tr!("{} ago", span(age)), status.block_time_ms)),
         ("this_view", Cell::new(lag, json!({ "lag_blocks": visit.lag, "validator": status.name }))),
         (
             "validators_connected",
-            Cell::new(format!("{} of {}", status.connected, status.validators), status.connected),
+            Cell::new(tr!("{} of {}", status.connected, status.validators), status.connected),
         ),
         ("epoch", count(status.epoch)),
         ("waiting_transactions", count(status.pool)),
@@ -80,15 +127,16 @@ pub(super) async fn head(visit: &Visit<'_>) -> Result<Document> {
     let validators = visit.site.statuses().into_iter().map(validator);
     let validators =
         Block::table(("validators", "The validators have not responded yet."), columns, validators);
-    Ok(Document::new("Chain")
+    let blocks = newest(visit, status.height, RECENT).await?;
+    let page = Document::new("Chain")
         .live()
         .section("", [Block::Figures(figures), Block::Facts(vec![("chain_id", cells::id(status.chain))])])
-        .section("Recent blocks", table(visit, status.height, RECENT).await?)
-        .section("Validators", [validators]))
+        .section("Recent transactions", [transactions(visit, &blocks).await]);
+    Ok(with_blocks(page, "Recent blocks", &blocks, RECENT).section("Validators", [validators]))
 }
 
 pub(super) async fn blocks(visit: &Visit<'_>, query: &Params) -> Result<Document> {
     let last =
         query.optional::<u64>("before")?.unwrap_or(u64::MAX).saturating_sub(1).min(visit.status.height);
-    Ok(Document::new("Blocks").section("", table(visit, last, ROWS as u64).await?))
+    Ok(with_blocks(Document::new("Blocks"), "", &newest(visit, last, ROWS).await?, ROWS))
 }

@@ -13,6 +13,7 @@ use super::path::paged;
 use crate::cells::{self, badge, name_of};
 use crate::error::Result;
 use crate::http::Params;
+use crate::language::{tr, word};
 use crate::names::grouped;
 use crate::site::Visit;
 
@@ -56,7 +57,7 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Document> {
     let disputes: Vec<Statement> = visit.query("settlement", json!("disputes")).await?;
     let disputes = disputes.iter().map(|Statement { period, dispute, pay_at_ms, .. }| {
         let path = format!("/merchants/{}/statements/{}", period.merchant.address(), period.number);
-        let link = Cell::new(format!("Statement {}", period.number), period.number).link(path);
+        let link = Cell::new(tr!("Statement {}", period.number), period.number).link(path);
         [
             link,
             visit.names.account_cell(&period.merchant),
@@ -73,7 +74,7 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Document> {
     let parameters = visit.rpc.module_parameters().await?.into_iter().map(|parameter| {
         [
             Cell::text(parameter.name),
-            cells::words(parameter.about),
+            cells::words(word(&parameter.about)),
             number(parameter.value),
             parameter.next.map_or_else(cells::none, number),
         ]

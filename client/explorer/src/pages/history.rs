@@ -10,6 +10,7 @@ use wmall_till::{inert, spreadsheet};
 
 use crate::error::{Result, invalid, unavailable};
 use crate::http::{Params, Reply};
+use crate::language::tr;
 use crate::site::Visit;
 use crate::{cells, words};
 
@@ -153,7 +154,7 @@ pub(super) async fn table(
         Block::table(("history", "No transactions."), ["time", "transaction", "change", "balance"], all);
     let is_cut = page.next.is_none() && page.first_indexed > filter.from_height.max(1);
     let notice = is_cut.then(|| {
-        Block::Notice(format!(
+        Block::Notice(tr!(
             "The validator's index starts at block {}; older entries are not listed.",
             page.first_indexed
         ))
@@ -172,11 +173,11 @@ pub(super) async fn csv(visit: &Visit<'_>, account: AccountId, query: &Params) -
         let page = visit.rpc.activity(Feed::Account(account.into()), filter, 100).await?;
         count += page.entries.len();
         if count > MAX_EXPORT {
-            return Err(invalid(format!("an export has at most {MAX_EXPORT} transactions"))
+            return Err(invalid(tr!("an export has at most {} transactions", MAX_EXPORT))
                 .hint("Choose fewer days or one asset."));
         }
         if page.first_indexed > 1 && page.first_indexed >= filter.from_height {
-            let reason = format!(
+            let reason = tr!(
                 "the validator's index starts at block {}, so the export would be incomplete",
                 page.first_indexed
             );

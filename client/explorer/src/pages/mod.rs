@@ -32,6 +32,7 @@ pub(crate) async fn route(visit: &Visit<'_>, path: &[&str], query: &Params) -> R
         ["accounts", id] => account::page(visit, parsed(id)?, query).boxed(),
         ["assets"] => asset::list(visit, query).boxed(),
         ["assets", name] => asset::page(visit, name).boxed(),
+        ["assets", name, "holders"] => asset::holders(visit, name, query).boxed(),
         ["members"] => council::members(visit, query).boxed(),
         ["council"] => council::page(visit).boxed(),
         ["equity"] => shares::page(visit).boxed(),

@@ -6,12 +6,13 @@ use wmall_pages::Block;
 
 use crate::error::{Result, not_found};
 use crate::http::Params;
+use crate::language::tr;
 
 /// Number of rows on a page of a list.
 pub(super) const ROWS: usize = 25;
 
 pub(crate) fn parsed<T: FromStr<Err: ToString>>(segment: &str) -> Result<T> {
-    segment.parse().map_err(|why: T::Err| not_found(format!("this link is invalid: {}", why.to_string())))
+    segment.parse().map_err(|why: T::Err| not_found(tr!("this link is invalid: {}", why.to_string())))
 }
 
 /// Returns the items that the parameter `skip` selects, and the links to the neighbouring pages.

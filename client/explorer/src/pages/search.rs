@@ -9,6 +9,7 @@ use wmall_pages::{Block, Cell, Document};
 use crate::cells::{self, account_path};
 use crate::error::{Result, invalid, not_found};
 use crate::http::Reply;
+use crate::language::{tr, verbatim, word};
 use crate::site::Visit;
 
 const MAX_RESULTS: usize = 25;
@@ -55,7 +56,7 @@ async fn references(visit: &Visit<'_>, text: &str) -> Result<Vec<Found>> {
             {
                 found.push((
                     "reference",
-                    format!("{reference} of {}", names.who(&sender)),
+                    tr!("{0} of {1}", reference, names.who(&sender)),
                     format!("/transactions/{id}"),
                 ));
             }
@@ -88,7 +89,7 @@ pub(super) async fn search(visit: &Visit<'_>, text: &str) -> Result<Reply> {
         .ok()
         .filter(|height| (1..=visit.status.height).contains(height));
     let mut found = Vec::from_iter(
-        height.map(|height: u64| ("block", format!("Block {height}"), format!("/blocks/{height}"))),
+        height.map(|height: u64| ("block", tr!("Block {}", height), format!("/blocks/{height}"))),
     );
     let by_symbol = names.find(text).filter(|_| text.parse::<u32>().is_err());
     found.extend(
@@ -105,11 +106,11 @@ pub(super) async fn search(visit: &Visit<'_>, text: &str) -> Result<Reply> {
     );
     found.extend(references(visit, text).await?);
     match &found[..] {
-        [] => Err(not_found(format!("nothing that you may see matches {text:?}"))),
+        [] => Err(not_found(tr!("nothing that you may see matches {}", format!("{text:?}")))),
         [(.., path)] => Ok(Reply::Redirect(path.clone())),
         all => {
             let rows = all.iter().map(|(kind, label, path)| {
-                [Cell::text(kind), cells::link(label, path.clone()).class("words")]
+                [Cell::text(word(kind)), cells::link(&verbatim(label), path.clone()).class("words")]
             });
             Ok(Document::new("Search")
                 .section("", [Block::table(("results", ""), ["kind", "result"], rows)])

@@ -7,6 +7,7 @@ use wmall_pages::{Block, Cell, Document};
 
 use crate::cells::{self, badge, name_of};
 use crate::error::{Result, not_found, sentence};
+use crate::language::tr;
 use crate::site::Visit;
 use crate::words;
 
@@ -97,7 +98,7 @@ pub(super) async fn page(visit: &Visit<'_>, id: Hex) -> Result<Document> {
         facts.push((
             "fee",
             if receipt.fee == 0 {
-                Cell::new("none", serde_json::Value::Null)
+                Cell::new(tr!("none"), serde_json::Value::Null)
             } else {
                 names.amount_cell(fee_asset, receipt.fee)
             },

@@ -8,19 +8,21 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
-use wmall_chain_api::{Hex, KeyFile, MemberSecret, Stage};
+use wmall_chain_api::{Hex, KeyFile, MemberSecret, Stage, TransactionState};
 use wmall_chain_runtime::council::Act;
 use wmall_chain_runtime::points::Program;
 use wmall_client::{Acknowledged, CheckedDraft, PlanError};
 use wmall_ledger::{FinalReceipt, encode};
 use wmall_pages::{Block, Cell, Document, Form};
+use wmall_runtime::clock::now_ms;
 use wmall_till::{Export, Till};
 
 use super::mall::checkout::Checkout;
-use super::mall::import::Import;
+use super::mall::import::{Import, check_rows};
 use crate::cells::{self, count};
 use crate::error::{PageError, Result, invalid, not_found, unavailable};
 use crate::http::Reply;
+use crate::language::{IS_CHINESE, is_chinese};
 use crate::sign_in::secret;
 use crate::site::Site;
 
@@ -58,8 +60,14 @@ enum State {
         recorded: u64,
         repeated: u64,
     },
-    /// With the transaction that may still execute, if any.
-    Failed(PageError, Option<Hex>),
+    /// With the transaction that may still execute and its expiry time, if any.
+    Failed(PageError, Option<(Hex, u64)>),
+}
+
+impl State {
+    fn is_open(&self) -> bool {
+        matches!(self, Self::Running(_) | Self::Failed(_, Some(_)))
+    }
 }
 
 struct Action {
@@ -76,7 +84,7 @@ pub(super) struct Actions(Mutex<VecDeque<Arc<Action>>>);
 
 fn failed(error: PlanError) -> State {
     let in_doubt = if let PlanError::Send(failed) = &error { failed.in_doubt } else { None };
-    State::Failed(error.into(), in_doubt.map(|(id, _)| id))
+    State::Failed(error.into(), in_doubt)
 }
 
 fn executed(site: &Site, proof: &FinalReceipt) -> State {
@@ -112,6 +120,34 @@ async fn send(
     Ok(state)
 }
 
+/// Waits until a transaction is final, or can no longer execute.
+async fn follow(site: &Site, id: Hex, until_ms: u64) -> State {
+    loop {
+        // An idle chain has no block after the expiry time. There, every validator must have let the transaction go.
+        let chain = site
+            .connection()
+            .await
+            .ok()
+            .map(|(_, status)| status)
+            .filter(|status| status.final_height == status.height);
+        if let Ok(found) = site.chain.transaction_status(id).await {
+            if let Some(proof) = &found.receipt {
+                return executed(site, proof);
+            }
+            let is_late = now_ms() > until_ms + 60_000 && found.unreachable.is_empty();
+            let is_over = chain.is_some_and(|chain| chain.block_time_ms > until_ms || is_late);
+            if is_over && !matches!(found.state, TransactionState::Pending | TransactionState::Ordered) {
+                let hint = "Check your history, and then start the action again.";
+                return State::Failed(
+                    unavailable("timeout", "the transaction has expired without a result").hint(hint),
+                    None,
+                );
+            }
+        }
+        tokio::time::sleep(Duration::from_secs(2)).await;
+    }
+}
+
 async fn decide(site: &Site, key: &KeyFile, checked: CheckedDraft) -> State {
     // A decision that has all its signatures is sent as it is.
     let decision = checked.clone().sign(key).unwrap_or_else(|_| checked.transaction().clone());
@@ -132,7 +168,10 @@ async fn decide(site: &Site, key: &KeyFile, checked: CheckedDraft) -> State {
         Ok(proof) => executed(site, &proof),
         Err(error) => {
             let is_open = error.is_in_doubt();
-            State::Failed(error.into(), is_open.then(|| decision.unsigned.id().into()))
+            State::Failed(
+                error.into(),
+                is_open.then(|| (decision.unsigned.id().into(), decision.unsigned.valid_until_ms)),
+            )
         }
     }
 }
@@ -153,13 +192,18 @@ impl Action {
             Plan::Import(parts) => {
                 let (mut export, program, secret) = *parts;
                 let till = Till { chain: site.chain.clone(), key, program, secret };
-                let sent = Box::pin(export.send(&till, |done| {
+                let sent = Box::pin(export.record(&till, |done| {
                     drop(self.state.send_replace(State::Running(done.recorded + done.repeated)))
                 }))
                 .await;
                 let hint =
                     "Remove the cause, and upload the file again. Rows that are recorded do not count twice.";
-                let sent = sent.map_err(|why| PageError { code: "no_effect", ..invalid(why).hint(hint) })?;
+                let (sent, rejected) =
+                    sent.map_err(|why| PageError { code: "no_effect", ..invalid(why).hint(hint) })?;
+                check_rows(&rejected).map_err(|error| PageError {
+                    code: "no_effect",
+                    ..error.hint("All other rows are recorded.")
+                })?;
                 Ok(State::Imported { recorded: sent.recorded, repeated: sent.repeated })
             }
         }
@@ -200,8 +244,10 @@ impl Action {
             State::Failed(error, None) => {
                 [&[status("failed", "danger")][..], &error.blocks(), &[Block::Links(vec![home])]].concat()
             }
-            State::Failed(error, Some(id)) => {
-                let error = error.hint("The transaction may still execute. Do not repeat the action while its page shows it as pending.");
+            State::Failed(error, Some((id, _))) => {
+                let error = error.hint(
+                    "The transaction may still execute. Do not repeat the action: this page follows it.",
+                );
                 [
                     &[status("not known yet", "warning")][..],
                     &error.blocks(),
@@ -218,7 +264,7 @@ impl Actions {
     pub(super) fn add(&self, Review { summary, facts, plan }: Review) -> Result<Reply> {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if all.len() >= MAX_ACTIONS {
-            let idle = all.iter().position(|action| !matches!(*action.state.borrow(), State::Running(_)));
+            let idle = all.iter().position(|action| !action.state.borrow().is_open());
             all.remove(idle.ok_or_else(|| unavailable("busy", "too many actions are running"))?);
         }
         let id = format!("{:.32}", secret());
@@ -233,6 +279,19 @@ impl Actions {
             state,
         }));
         Ok(reply)
+    }
+
+    /// Lists the actions whose outcome is not known yet, if there are any.
+    pub(super) fn pending(&self) -> Option<Block> {
+        let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let row = |action: &Arc<Action>| {
+            [
+                cells::words(&action.summary).link(format!("/actions/{}", action.id)),
+                cells::badge("pending", "warning"),
+            ]
+        };
+        let rows = Vec::from_iter(all.iter().filter(|action| action.state.borrow().is_open()).map(row));
+        (!rows.is_empty()).then(|| Block::table(("pending_actions", ""), ["action", "status"], rows))
     }
 
     fn find(&self, id: &str) -> Result<Arc<Action>> {
@@ -253,7 +312,7 @@ impl Actions {
         let action = self.find(id)?;
         let (is_review, is_running) = {
             let state = action.state.borrow();
-            (matches!(*state, State::InReview), matches!(*state, State::Running(_)))
+            (matches!(*state, State::InReview), state.is_open())
         };
         let head = [
             Block::Figures(vec![("summary", cells::words(&action.summary))]),
@@ -279,10 +338,14 @@ impl Actions {
             let site = site.clone();
             let key = key.clone();
             action.state.send_replace(State::Running(0));
-            tokio::spawn(async move {
+            tokio::spawn(IS_CHINESE.scope(is_chinese(), async move {
                 let outcome = Box::pin(action.run(plan, &site, key)).await;
-                action.state.send_replace(outcome.unwrap_or_else(|error| State::Failed(error, None)));
-            });
+                let outcome = outcome.unwrap_or_else(|error| State::Failed(error, None));
+                action.state.send_replace(outcome.clone());
+                if let State::Failed(_, Some((id, until_ms))) = outcome {
+                    action.state.send_replace(Box::pin(follow(&site, id, until_ms)).await);
+                }
+            }));
         }
         drop(
             tokio::time::timeout(

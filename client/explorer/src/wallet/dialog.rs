@@ -18,6 +18,7 @@ use super::mall::cart::Carts;
 use super::mall::checkout::Checkout;
 use crate::error::{PageError, Result, invalid};
 use crate::http::{Params, Reply};
+use crate::language::{is_chinese, tr};
 use crate::sign_in::secret;
 use crate::site::Visit;
 
@@ -149,7 +150,8 @@ impl<'a> Input<'a> {
     }
 
     pub(super) fn units(self, decimals: u8) -> Result<u64> {
-        parse_amount(self.text(), decimals).map_err(invalid)
+        let rule = tr!("write an amount such as 12, with at most {} decimals and no commas", decimals);
+        parse_amount(self.text(), decimals).map_err(|why| invalid(if is_chinese() { rule } else { why }))
     }
 
     pub(super) fn point(self) -> Result<u64> {

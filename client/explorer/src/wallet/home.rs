@@ -7,6 +7,7 @@ use wmall_pages::{Block, Document};
 use crate::cells::{self, account_path};
 use crate::error::{Result, invalid};
 use crate::http::{Params, Reply};
+use crate::language::tr;
 use crate::pages::account::{balances, recent};
 use crate::sign_in::sign_challenge;
 use crate::site::Visit;
@@ -17,7 +18,12 @@ fn forms(names: &[&'static str]) -> Vec<(&'static str, String)> {
     names.iter().map(|name| (*name, format!("/do/{name}"))).collect()
 }
 
-pub(super) async fn page(visit: &Visit<'_>, key: &KeyFile, has_phrase: bool) -> Result<Document> {
+pub(super) async fn page(
+    visit: &Visit<'_>,
+    key: &KeyFile,
+    has_phrase: bool,
+    pending: Option<Block>,
+) -> Result<Document> {
     let account = key.account();
     let balances = balances(visit, account, &Params::default()).await?;
     let actions = forms(&[
@@ -54,7 +60,7 @@ pub(super) async fn page(visit: &Visit<'_>, key: &KeyFile, has_phrase: bool) -> 
         .live()
         .section(
             "",
-            warning.chain([
+            warning.chain(pending).chain([
                 Block::Figures(vec![("total_value", cells::point(balances.total))]),
                 Block::Links(actions),
             ]),
@@ -69,8 +75,9 @@ pub(super) fn sign_in(key: &KeyFile, challenge: &str) -> Result<Reply> {
     let (url, response) = signed.ok_or_else(|| {
         invalid("this is not a challenge").hint("Copy the whole text from the explorer's sign-in page.")
     })?;
-    let warning = format!(
-        "Paste this response only into the page at {url}. Whoever has it can see your account, but cannot spend from it."
+    let warning = tr!(
+        "Paste this response only into the page at {}. Whoever has it can see your account, but cannot spend from it.",
+        url
     );
     Ok(Document::new("Sign in to explorer")
         .section("", [Block::text(warning), Block::Code("response", response)])

@@ -11,6 +11,7 @@ use wmall_pages::{Block, Document, Field, Form};
 
 use crate::error::{Result, denied, invalid, unavailable};
 use crate::http::{Params, Reply, Request};
+use crate::language::tr;
 
 const MIN_PASSPHRASE: usize = 8;
 
@@ -37,10 +38,10 @@ fn key_of(phrase: &str) -> Result<KeyFile> {
     let words =
         Vec::from_iter(phrase.split(|letter: char| !letter.is_alphabetic()).filter(|word| !word.is_empty()));
     if words.len() != 24 {
-        return Err(invalid(format!("a seed phrase has 24 words, but this has {}", words.len())));
+        return Err(invalid(tr!("a seed phrase has 24 words, but this has {}", words.len())));
     }
     let seed = Mnemonic::parse_normalized(&words.join(" ")).map_err(|why| match why {
-        bip39::Error::UnknownWord(at) => invalid(format!("word {} is not a word of seed phrases", at + 1)),
+        bip39::Error::UnknownWord(at) => invalid(tr!("word {} is not a word of seed phrases", at + 1)),
         _ => invalid("a word is wrong, or the words are in another order"),
     })?;
     seed.to_entropy().try_into().map(KeyFile::of_seed).map_err(|_| invalid("the phrase is too short"))
@@ -50,7 +51,7 @@ fn key_of(phrase: &str) -> Result<KeyFile> {
 fn create(file: &Path, key: &KeyFile, form: &Params) -> Result<()> {
     let passphrase = form.0.get("passphrase").map_or("", String::as_str);
     if passphrase.chars().count() < MIN_PASSPHRASE {
-        return Err(invalid(format!("the passphrase needs at least {MIN_PASSPHRASE} characters")));
+        return Err(invalid(tr!("the passphrase needs at least {} characters", MIN_PASSPHRASE)));
     }
     if form.0.get("again").map(String::as_str) != Some(passphrase) {
         return Err(invalid("the two passphrases differ"));
@@ -63,7 +64,7 @@ fn create(file: &Path, key: &KeyFile, form: &Params) -> Result<()> {
         .and_then(|()| std::fs::hard_link(&part, file).and_then(|()| sync()).map_err(|why| why.to_string()));
     let _ = std::fs::remove_file(&part);
     let hint = "Free some space, or choose another file with wmall wallet open --keystore FILE.";
-    linked.map_err(|why| unavailable("local", format!("cannot write {}: {why}", file.display())).hint(hint))
+    linked.map_err(|why| unavailable("local", tr!("cannot write {}: {}", file.display(), why)).hint(hint))
 }
 
 /// Creates or restores the keystore if there is none, and then opens it. A second click therefore does the same.

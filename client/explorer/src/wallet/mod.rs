@@ -181,9 +181,10 @@ impl Server {
     async fn route(&self, request: &Request, visit: &Visit<'_>, key: &KeyFile) -> Result<Reply> {
         let query = &request.query;
         match (request.is_post, &request.segments()[..]) {
-            (false, []) => {
-                home::page(visit, key, self.keystore.is_encrypted()).boxed().await.map(Reply::Page)
-            }
+            (false, []) => home::page(visit, key, self.keystore.is_encrypted(), self.actions.pending())
+                .boxed()
+                .await
+                .map(Reply::Page),
             (false, ["do", name]) => self.form(visit, key, name, query, None).boxed().await,
             (true, ["do", name]) => {
                 let (values, file) = request.upload().await?;
@@ -202,7 +203,7 @@ impl Server {
                     Vec::from_iter(self.address_secret.iter().cloned().chain(AddressSecret::all_of(key)));
                 mall::address::page(visit, parsed(id)?, &secrets, is_post).boxed().await.map(Reply::Page)
             }
-            (false, ["request"]) => request::page(visit, query).map(Reply::Page),
+            (false, ["request"]) => request::page(visit, query).boxed().await.map(Reply::Page),
             (false, ["actions", id]) => self.actions.page(id).map(Reply::Page),
             (false, ["actions", id, "decision"]) => self.actions.decision(id),
             (true, ["actions", id]) => self.actions.confirm(id, &self.site, key).boxed().await,
@@ -233,6 +234,9 @@ impl Server {
             Err(error) => match request.segments()[..] {
                 ["actions", id] if !request.is_post => {
                     request.respond(self.actions.page(id).map(Reply::Page), bare)
+                }
+                [] if let Some(pending) = self.actions.pending() => {
+                    request.respond(Ok(error.document().section("", [pending]).into()), bare)
                 }
                 _ => request.respond(Err(error), bare),
             },

@@ -3,14 +3,15 @@
 //! `chain` comes last and has a fixed length, so a request that is cut short, or followed by other text, is recognised.
 
 use qrcodegen::{QrCode, QrCodeEcc};
-use wmall_chain_api::{KeyFile, parse_amount, show_amount};
-use wmall_chain_runtime::payments::{MAX_MEMO, MAX_REFERENCE};
-use wmall_ledger::AccountId;
-use wmall_pages::{Block, Document};
+use wmall_chain_api::{ActivityFilter, ChainApiClient, Direction, Feed, parse_amount, show_amount};
+use wmall_chain_runtime::payments::{Act, MAX_MEMO, MAX_REFERENCE};
+use wmall_ledger::{AccountId, Transaction, decode};
+use wmall_pages::{Block, Cell, Document};
 
 use crate::cells;
 use crate::error::{Result, invalid};
 use crate::http::{Params, Reply};
+use crate::language::tr;
 use crate::sign_in::secret;
 use crate::site::Visit;
 
@@ -29,8 +30,10 @@ fn checked(visit: &Visit<'_>, given: &Params) -> Result<Params> {
         .ok_or_else(|| invalid("the request names no asset of this chain"))?;
     let units = parse_amount(given.text("amount"), asset.decimals).map_err(invalid)?;
     if units == 0 || given.text("memo").len() > MAX_MEMO || given.text("reference").len() > MAX_REFERENCE {
-        return Err(invalid(format!(
-            "a request needs an amount above 0, and at most {MAX_MEMO} bytes of memo and {MAX_REFERENCE} of reference"
+        return Err(invalid(tr!(
+            "a request needs an amount above 0, and at most {} bytes of memo and {} of reference",
+            MAX_MEMO,
+            MAX_REFERENCE
         )));
     }
     let values = [
@@ -44,16 +47,63 @@ fn checked(visit: &Visit<'_>, given: &Params) -> Result<Params> {
 
 /// Gives a request a reference, so that paying it twice counts once, and leads to its page. References count per payer,
 /// so the payee's own one gets the end of its address: another payee may use the same invoice number.
-pub(super) fn create(visit: &Visit<'_>, key: &KeyFile, form: &Params) -> Result<Reply> {
-    let address = key.account().address();
+pub(super) fn create(visit: &Visit<'_>, payee: AccountId, form: &Params) -> Result<Reply> {
+    let address = payee.address();
     let reference = match form.text("reference") {
         "" => format!("request-{:.12}", secret()),
         own => format!("{own}@{}", &address[address.len() - 6..]),
     };
-    Ok(Reply::Redirect(checked(visit, form)?.url("/request", &[("reference", &reference), ("to", &address)])))
+    Ok(Reply::Redirect(checked(visit, form)?.url(
+        "/request",
+        &[("reference", &reference), ("to", &address), ("since", &visit.status.final_height.to_string())],
+    )))
 }
 
-pub(super) fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> {
+/// Returns the state of a request. It is paid once a proven transfer has its asset, amount and reference.
+async fn status(visit: &Visit<'_>, payee: AccountId, fields: &Params, from_height: u64) -> Result<Cell> {
+    const PAGES: usize = 10;
+    let unknown = cells::badge("unknown", "warning");
+    let Some(wanted) =
+        visit.names.find(fields.text("asset")).filter(|_| visit.status.first_indexed.is_some())
+    else {
+        return Ok(unknown);
+    };
+    let amount = parse_amount(fields.text("amount"), wanted.decimals).map_err(invalid)?;
+    let pays = |found: &Transaction| match Act::of(&found.unsigned.body) {
+        Some(Act::Transfer { asset, to, units, note }) => {
+            (asset, to, units) == (wanted.id, payee, amount) && note.reference == fields.text("reference")
+        }
+        _ => false,
+    };
+    let mut filter = ActivityFilter {
+        before: None,
+        from_height,
+        asset: Some(wanted.id.0),
+        direction: Some(Direction::In),
+    };
+    for _ in 0..PAGES {
+        let page = visit.rpc.activity(Feed::Account(payee.into()), filter, 100).await?;
+        let found = page
+            .entries
+            .iter()
+            .filter_map(|entry| decode::<Transaction>(&entry.transaction.as_ref()?.0).ok())
+            .find(pays);
+        if let Some(id) = found.map(|found| found.unsigned.id())
+            && let Some(proof) = visit.site.chain.receipt(id.into()).await?
+            && proof.receipt.code == 0
+            && wmall_chain_runtime::first_use(&proof.receipt).is_none()
+        {
+            return Ok(cells::badge("paid", "stable").link(format!("/transactions/{id}")));
+        }
+        filter.before = page.next;
+        if page.next.is_none() {
+            return Ok(cells::badge("waiting", "warning"));
+        }
+    }
+    Ok(unknown)
+}
+
+pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> {
     let fields = checked(visit, query)?;
     let to = query.get::<AccountId>("to")?;
     if !visit.viewer.accounts.contains(&to) {
@@ -66,11 +116,15 @@ pub(super) fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> {
     let rows = (0..code.size()).map(|y| (0..code.size()).map(|x| code.get_module(x, y)).collect()).collect();
     let amount = ("amount", cells::words(format!("{} {}", fields.text("amount"), fields.text("asset"))));
     let notes = ["memo", "reference"].into_iter().filter(|name| !fields.text(name).is_empty());
-    let facts =
-        [amount].into_iter().chain(notes.map(|name| (name, cells::words(fields.text(name))))).collect();
+    let status = ("status", status(visit, to, &fields, query.optional("since")?.unwrap_or(0)).await?);
+    let facts = [amount, ("payee", visit.account(&to)), status]
+        .into_iter()
+        .chain(notes.map(|name| (name, cells::words(fields.text(name)))))
+        .collect();
     let text =
         "Give this text to the payer, who pastes it under \"Pay request\". Each payer can pay it once.";
     Ok(Document::new("Payment request")
+        .live()
         .half("", [Block::Facts(facts), Block::text(text), Block::Code("uri", uri)])
         .half("", [Block::Qr(rows)]))
 }

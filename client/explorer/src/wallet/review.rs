@@ -12,6 +12,7 @@ use super::dialog::{Dialog, Intent};
 use super::mall::checkout::Checkout;
 use crate::error::{PageError, Result, invalid};
 use crate::http::Reply;
+use crate::language::{self, tr};
 use crate::{cells, words};
 
 impl Dialog<'_> {
@@ -28,7 +29,9 @@ impl Dialog<'_> {
                 self.review_decision(self.chain.draft_in_lane(body, lane).await?).await?
             }
             Intent::Decide(body) => {
-                let title = words::action(&self.visit.names, &body, None);
+                // Every member reads the title, whatever its language.
+                let title =
+                    language::IS_CHINESE.sync_scope(false, || words::action(&self.visit.names, &body, None));
                 let motion = Motion::new(&title[..title.floor_char_boundary(MAX_TITLE)], "", vec![body]);
                 self.review_own(gov::Act::Propose(motion.map_err(invalid)?).body(), None).await?
             }
@@ -37,7 +40,13 @@ impl Dialog<'_> {
 
     fn with_names(&self, mut error: PlanError) -> PageError {
         if let PlanError::Rejected(rejection) = &mut error {
-            rejection.reason = rejection.render(&mut words::style(&self.visit.names));
+            let english = rejection.render(&mut words::style(&self.visit.names));
+            rejection.details = rejection.details.as_ref().map(language::message);
+            rejection.reason = language::word(&rejection.render(&mut words::style(&self.visit.names))).into();
+            if language::is_chinese() && rejection.reason == english {
+                let meaning = wmall_chain_runtime::explain(rejection.code);
+                rejection.reason = format!("{} ({})", language::word(&meaning), rejection.reason);
+            }
         }
         error.into()
     }
@@ -53,7 +62,7 @@ impl Dialog<'_> {
         {
             facts.push((
                 "already_done",
-                cells::words("You have used this reference, so signing has no effect."),
+                cells::words(tr!("You have used this reference, so signing has no effect.")),
             ));
         }
         let mut others = accounts(unsigned);
@@ -61,7 +70,7 @@ impl Dialog<'_> {
         facts.extend(others.iter().map(|other| ("address", cells::id(other.address()))));
         facts.extend(words::notes(names, &unsigned.body));
         let fee = match fee {
-            0 => Cell::new("none", serde_json::Value::Null),
+            0 => Cell::new(tr!("none"), serde_json::Value::Null),
             _ => names.amount_cell(AssetId(self.chain.parameters().await?.fees.asset), fee),
         };
         facts.push(("fee", fee));
@@ -84,7 +93,7 @@ impl Dialog<'_> {
         }
         let fee = self.chain.check_decision(unsigned).await.map_err(|error| self.with_names(error))?;
         let mut review = self.review(unsigned, fee, Plan::Decision(checked.into())).await?;
-        let signed = format!("{} of {} {}", signers.len(), unsigned.signatures, signers.join(" "));
+        let signed = tr!("{} of {} {}", signers.len(), unsigned.signatures, signers.join(" "));
         let action = decode_act(&unsigned.body).unwrap_or_default().1;
         review.facts.extend([
             ("decision", cells::id(Hex::from(unsigned.id()))),

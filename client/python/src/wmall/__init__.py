@@ -7,23 +7,32 @@ from .delivery import SealedAddress, address_object, open_address, seal_address
 from .errors import WmallError
 from .generated import Action, DecodedEvent
 from .keys import Key, MemberSecret
-from .reader import AssetInfo, Balance, HistoryPage
+from .reader import ActivityPage, AssetInfo, Balance, HistoryPage
 from .receipts import Executed, Place, decode_action, encode_action, encode_transaction
+from .till import Bill, MemberCard, Till, TillEntry, TillReport, Voucher, code_link
 
 __all__ = [
     "Action",
+    "ActivityPage",
     "AssetInfo",
     "Balance",
+    "Bill",
     "Client",
     "DecodedEvent",
     "Executed",
     "HistoryPage",
     "Key",
+    "MemberCard",
     "MemberSecret",
     "Place",
     "SealedAddress",
+    "Till",
+    "TillEntry",
+    "TillReport",
+    "Voucher",
     "WmallError",
     "address_object",
+    "code_link",
     "decode_action",
     "encode_action",
     "encode_transaction",

@@ -84,7 +84,7 @@ class Client(Reader):
         if account is not None and member is None:
             customer = {"account": account}
         elif member is not None and account is None:
-            customer = {"member": self._member(points, member, secret or key.member_secret())}
+            customer = {"member": self.member(points, member, secret or key.member_secret())}
         else:
             raise WmallError("usage", "pass either `account` or `member`")
         entry: PointsEntry = {"reference": reference, "change": {"award": {"customer": customer, "units": units}}}

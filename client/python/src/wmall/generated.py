@@ -75,6 +75,18 @@ AssetsAct = (
     | AssetsAct_Cancel
 )
 AssetsAssetCreated = TypedDict("AssetsAssetCreated", {"asset": int})
+BillsBill = TypedDict("BillsBill", {"merchant": str, "reference": str, "units": int, "in_points": bool})
+MallConversion = TypedDict("MallConversion", {"merchant": str, "units": int, "limit": int})
+BillsAct_PayFields = TypedDict("BillsAct_PayFields", {"bill": BillsBill, "convert": list[MallConversion], "until_ms": int})
+BillsAct_Pay = TypedDict("BillsAct_Pay", {"pay": BillsAct_PayFields})
+BillsAct = (
+    BillsAct_Pay
+)
+BillsPayment = TypedDict("BillsPayment", {"merchant": str, "payer": str, "transaction": str, "at_ms": int})
+BillsEvent_Repeated = TypedDict("BillsEvent_Repeated", {"repeated": BillsPayment})
+BillsEvent = (
+    BillsEvent_Repeated
+)
 ChannelsSide_LockFields = TypedDict("ChannelsSide_LockFields", {"asset": int})
 ChannelsSide_Lock = TypedDict("ChannelsSide_Lock", {"lock": ChannelsSide_LockFields})
 ChannelsSide_VouchersFields = TypedDict("ChannelsSide_VouchersFields", {"symbol": str, "decimals": int})
@@ -327,7 +339,6 @@ MallStockChange = (
     | MallStockChange_Set
 )
 MallUnits = TypedDict("MallUnits", {"sku": str, "quantity": int})
-MallConversion = TypedDict("MallConversion", {"merchant": str, "units": int, "limit": int})
 MallPurchase = TypedDict("MallPurchase", {"merchant": str, "lines": list[MallUnits], "max_total": int, "min_return_days": int, "convert": list[MallConversion], "address": bytes | None, "referrer": str | None, "reference": str})
 MallStep_RejectFields = TypedDict("MallStep_RejectFields", {"reason": str})
 MallStep_Reject = TypedDict("MallStep_Reject", {"reject": MallStep_RejectFields})
@@ -523,6 +534,8 @@ PointsAct_SetPendingFields = TypedDict("PointsAct_SetPendingFields", {"seconds":
 PointsAct_SetPending = TypedDict("PointsAct_SetPending", {"set_pending": PointsAct_SetPendingFields})
 PointsAct_RekeyFields = TypedDict("PointsAct_RekeyFields", {"fingerprint": bytes, "moves": list[tuple[bytes, bytes]]})
 PointsAct_Rekey = TypedDict("PointsAct_Rekey", {"rekey": PointsAct_RekeyFields})
+PointsAct_ClaimFields = TypedDict("PointsAct_ClaimFields", {"merchant": str, "sale": str, "voucher": str, "units": int})
+PointsAct_Claim = TypedDict("PointsAct_Claim", {"claim": PointsAct_ClaimFields})
 PointsAct = (
     PointsAct_Create
     | PointsAct_Record
@@ -532,6 +545,7 @@ PointsAct = (
     | PointsAct_Return
     | PointsAct_SetPending
     | PointsAct_Rekey
+    | PointsAct_Claim
 )
 PointsEvent_CreatedFields = TypedDict("PointsEvent_CreatedFields", {"merchant": str, "asset": int})
 PointsEvent_Created = TypedDict("PointsEvent_Created", {"created": PointsEvent_CreatedFields})
@@ -713,6 +727,7 @@ Action_Private = TypedDict("Action_Private", {"private": PrivateAct})
 Action_Credentials = TypedDict("Action_Credentials", {"credentials": CredentialsAct})
 Action_Shielded = TypedDict("Action_Shielded", {"shielded": ShieldedAct})
 Action_Recovery = TypedDict("Action_Recovery", {"recovery": RecoveryAct})
+Action_Bills = TypedDict("Action_Bills", {"bills": BillsAct})
 Action = (
     Action_Assets
     | Action_Records
@@ -736,6 +751,7 @@ Action = (
     | Action_Credentials
     | Action_Shielded
     | Action_Recovery
+    | Action_Bills
 )
 DecodedEvent_Ledger = TypedDict("DecodedEvent_Ledger", {"ledger": LedgerEvent})
 DecodedEvent_Assets = TypedDict("DecodedEvent_Assets", {"assets": AssetsAssetCreated})
@@ -751,6 +767,7 @@ DecodedEvent_Gov = TypedDict("DecodedEvent_Gov", {"gov": GovEvent})
 DecodedEvent_Mall = TypedDict("DecodedEvent_Mall", {"mall": MallEvent})
 DecodedEvent_Channels = TypedDict("DecodedEvent_Channels", {"channels": ChannelsEvent})
 DecodedEvent_Credentials = TypedDict("DecodedEvent_Credentials", {"credentials": CredentialsEvent})
+DecodedEvent_Bills = TypedDict("DecodedEvent_Bills", {"bills": BillsEvent})
 DecodedEvent = (
     DecodedEvent_Ledger
     | DecodedEvent_Assets
@@ -766,6 +783,7 @@ DecodedEvent = (
     | DecodedEvent_Mall
     | DecodedEvent_Channels
     | DecodedEvent_Credentials
+    | DecodedEvent_Bills
 )
 
 LAYOUTS: dict[str, list[Any]] = {
@@ -823,6 +841,15 @@ LAYOUTS: dict[str, list[Any]] = {
         "cancel": ["struct", {"transaction": "id", "at_ms": "u64"}],
     }],
     "AssetsAssetCreated": ["struct", {"asset": "u32"}],
+    "BillsBill": ["struct", {"merchant": "account", "reference": "string", "units": "u64", "in_points": "bool"}],
+    "MallConversion": ["struct", {"merchant": "account", "units": "u64", "limit": "u64"}],
+    "BillsAct": ["enum", {
+        "pay": ["struct", {"bill": "BillsBill", "convert": ["list", "MallConversion"], "until_ms": "u64"}],
+    }],
+    "BillsPayment": ["struct", {"merchant": "account", "payer": "account", "transaction": "id", "at_ms": "u64"}],
+    "BillsEvent": ["enum", {
+        "repeated": "BillsPayment",
+    }],
     "ChannelsSide": ["enum", {
         "lock": ["struct", {"asset": "u32"}],
         "vouchers": ["struct", {"symbol": "string", "decimals": "u8"}],
@@ -983,7 +1010,6 @@ LAYOUTS: dict[str, list[Any]] = {
         "set": "u32",
     }],
     "MallUnits": ["struct", {"sku": "string", "quantity": "u32"}],
-    "MallConversion": ["struct", {"merchant": "account", "units": "u64", "limit": "u64"}],
     "MallPurchase": ["struct", {"merchant": "account", "lines": ["list", "MallUnits"], "max_total": "u64", "min_return_days": "u16", "convert": ["list", "MallConversion"], "address": ["option", ["fixed", 32]], "referrer": ["option", "account"], "reference": "string"}],
     "MallStep": ["enum", {
         "accept": "unit",
@@ -1122,6 +1148,7 @@ LAYOUTS: dict[str, list[Any]] = {
         "return": ["struct", {"merchant": "account", "units": "u64", "reference": "string"}],
         "set_pending": ["struct", {"seconds": "u32"}],
         "rekey": ["struct", {"fingerprint": ["fixed", 32], "moves": ["list", ["tuple", [["fixed", 16], ["fixed", 16]]]]}],
+        "claim": ["struct", {"merchant": "account", "sale": "string", "voucher": "account", "units": "u64"}],
     }],
     "PointsEvent": ["enum", {
         "created": ["struct", {"merchant": "account", "asset": "u32"}],
@@ -1248,6 +1275,7 @@ MODULES: dict[str, tuple[int, Any, Any]] = {
     "credentials": (20, "CredentialsAct", "CredentialsEvent"),
     "shielded": (21, "ShieldedAct", "unit"),
     "recovery": (22, "RecoveryAct", "unit"),
+    "bills": (23, "BillsAct", "BillsEvent"),
 }
 
 # The module and name of each table, and the layouts of its keys and values.
@@ -1262,6 +1290,7 @@ TABLES: dict[str, tuple[int, str, Any, Any]] = {
     "ledger.permits": (0, "permits", "account", "unit"),
     "ledger.predecessors": (0, "predecessors", "unit", ["list", ["fixed", 32]]),
     "ledger.suspended": (0, "suspended", "unit", ["list", "account"]),
+    "bills.payments": (23, "payments", "BillsBill", "BillsPayment"),
     "channels.peers": (18, "peers", ["fixed", 32], "ChannelsPeer"),
     "channels.outbox": (18, "outbox", "position", "ChannelsTransfer"),
     "channels.claimed": (18, "claimed", ["tuple", [["fixed", 32], "u64"]], "unit"),
@@ -1372,6 +1401,7 @@ RESULT_CODES: dict[int, tuple[str, str]] = {
     904: ("no_effect", "this would reverse more points than the sale awarded"),
     905: ("no_effect", "the member number has too few points; a linked wallet must return them first"),
     906: ("no_effect", "the merchant has not offered or linked a member number to this account"),
+    907: ("no_effect", "another wallet has collected the points of this receipt, or the sale was refunded"),
     1000: ("no_effect", "the council has not created POINT yet"),
     1001: ("no_effect", "POINT already exists"),
     1002: ("no_effect", "this exceeds the gateway's limit per deposit or per day (reserve.max_deposit, reserve.daily_limit)"),
@@ -1472,6 +1502,8 @@ RESULT_CODES: dict[int, tuple[str, str]] = {
     2104: ("no_effect", "the pool holds less than would be taken out"),
     2200: ("no_effect", "only a guardian may ask for a new key, and for a suspended member only the council"),
     2201: ("no_effect", "nobody has asked to replace this account's key"),
+    2300: ("no_effect", "another account has paid this bill"),
+    2301: ("no_effect", "the bill has expired"),
 }
 
 # The name and the hint of each result code.
@@ -1523,6 +1555,7 @@ RESULT_NAMES: dict[int, tuple[str, str]] = {
     904: ("above_sale", "reverse fewer points, or leave out the amount to reverse all that remain"),
     905: ("too_few_points", "`wmall points balance` shows the member number's points"),
     906: ("no_link", "ask the merchant to offer the link first"),
+    907: ("already_claimed", "ask the shop about the receipt"),
     1000: ("no_point", "the council runs `wmall reserve open`"),
     1001: ("has_point", "`wmall reserve show` shows it"),
     1002: ("above_gateway_limit", "attest a smaller amount, or wait for the next UTC day"),
@@ -1623,4 +1656,6 @@ RESULT_NAMES: dict[int, tuple[str, str]] = {
     2104: ("pool_empty", "report this to the asset's issuer"),
     2200: ("not_guardian", "sign with a guardian's key, or ask the council for `wmall chain recovery decide`"),
     2201: ("no_key_request", "`wmall chain recovery show` lists the requests"),
+    2300: ("bill_paid", "ask the cashier whether the bill is yours"),
+    2301: ("bill_expired", "ask the cashier for a new code"),
 }

@@ -13,6 +13,8 @@ from .addresses import parse_account, show
 from .codec import derive
 from .errors import WmallError
 
+# Unicode's White_Space. Python counts four more control characters.
+_SPACES = "".join(chr(code) for code in range(0x3001) if chr(code).isspace() and not 0x1C <= code <= 0x1F)
 _KEY_HEAD = "wmall ed25519 secret key v1"
 _MAX_FILE = 65536
 
@@ -114,7 +116,12 @@ class MemberSecret:
         return cls(_read_secret(path, "wmall member secret 1", private=False)[0])
 
     def member(self, number: str) -> bytes:
-        """Returns what the chain sees of a member number."""
-        if not number.strip():
+        """Returns what the chain sees of a member number. As in imports, `1001.0`, `'1001` and `="1001"` are `1001`."""
+        bare = re.sub(r'(?s)\A="(.*)"\Z', r"\1", number.strip(_SPACES)).removeprefix("'").strip(_SPACES)
+        return self.exact_member(re.sub(r"\A([0-9]+)[.,]00?\Z", r"\1", bare))
+
+    def exact_member(self, number: str) -> bytes:
+        """Like `member`, for the text as it is."""
+        if not number:
             raise WmallError("usage", "the member number is empty")
-        return blake3(number.strip().encode(), key=self._secret).digest()[:16]
+        return blake3(number.encode(), key=self._secret).digest()[:16]

@@ -51,6 +51,13 @@ class Peer:
         """Whether the node reports that it lacks the current state, or is a follower that reaches no validator."""
         return self.status["state"] in _BEHIND or self.status["seat"] is None and self.status["connected"] == 0
 
+    @property
+    def current(self) -> Validator:
+        """The validator for a read without a proof, which must not go back in time either."""
+        if self.status["final_height"] < self.min_height:
+            raise Lagging(self.validator)
+        return self.validator
+
     def follow(self, epoch: int) -> None:
         """Verifies the ends of all epochs before `epoch`."""
         while (ended := len(self.light.ends)) < epoch:

@@ -51,6 +51,15 @@ class HistoryPage:
     next: Place
 
 
+@dataclass(frozen=True)
+class ActivityPage:
+    """Up to 100 entries, newest first, and the `before` of the next page. Their places have no position."""
+
+    entries: list[Executed]
+    next: Any
+    first_indexed: int
+
+
 def _table_prefix(module: int, name: str) -> bytes:
     return derive("table", encode("u16", module) + name.encode())
 
@@ -129,11 +138,30 @@ def _read_history(subject: dict[str, str], start: Place, verify: bool, peer: Pee
     return HistoryPage(entries, start)
 
 
+def _read_activity(account: str, before: Any, peer: Peer) -> ActivityPage:
+    page = peer.current.call("activity", {"account": account}, {"before": before}, _PAGE, timeout=2 * QUICK_CALL_S)
+    entries = []
+    for entry in page["entries"]:
+        receipt: Receipt = decode("Receipt", to_bytes(entry["receipt"]))
+        entries.append(executed(receipt, Place(entry["height"], 0), entry["time_ms"], _unsigned(entry["transaction"])))
+    return ActivityPage(entries, page["next"], int(page["first_indexed"]))
+
+
+def _has_passed(ms: int, peer: Peer) -> bool:
+    status = peer.status
+    has_quorum = 3 * status["connected"] > 2 * status["validators"]
+    # An idle chain makes no blocks.
+    if has_quorum and status["height"] == status["final_height"] and not status["stalled_ms"]:
+        return bool(status["block_time_ms"] > ms or time.time() * 1000 > ms + 30_000)
+    return peer.checkpoint(peer.validator.call("checkpoint", None))["time"] > ms
+
+
 class Reader:
     """The reading half of `Client`."""
 
     def __init__(self, network: Network) -> None:
         self._network = network
+        self.chain_id: str = network.chain.hex()
 
     def _value(self, key: bytes, layout: Any) -> Any:
         value, _ = self._network.inquire(lambda peer: read_value(peer, key))
@@ -183,21 +211,36 @@ class Reader:
             found += [Balance(holding["asset"], holding["balance"], height) for holding in holdings]
         return sorted(found, key=lambda balance: balance.asset)
 
-    def _member(self, points: int | str, number: str, secret: MemberSecret) -> bytes:
+    def member(self, points: int | str, number: str, secret: MemberSecret) -> bytes:
+        """Returns what the chain sees of a member number, after checking that the secret is the current one."""
         if self.table_entry("points.programs", self.merchant(points))["fingerprint"] != secret.fingerprint:
             raise WmallError("usage", f"this is not the member secret of {points}; `wmall points secret` saves it")
         return secret.member(number)
 
+    def _card_position(self, points: int | str, number: str, secret: MemberSecret) -> int:
+        customer = derive("table entry", encode("PointsCustomer", {"member": self.member(points, number, secret)}))
+        return self._asset_id(points) << 96 | int.from_bytes(customer[4:16])
+
+    def pending_points(self, points: int | str, number: str, secret: MemberSecret) -> int:
+        """Returns the units of a member number's awards that are still pending, proven."""
+        return int(self.table_entry("points.pending-units", self._card_position(points, number, secret)) or 0)
+
+    def activity(self, account: str, before: Any = None) -> ActivityPage:
+        """Returns an account's newest transactions and scheduled actions, as one validator reports them."""
+        return self._network.inquire(partial(_read_activity, parse_account(account).hex(), before))
+
+    def has_passed(self, ms: int) -> bool:
+        """Whether no further block can have a time up to `ms`, as one validator reports it."""
+        return self._network.inquire(partial(_has_passed, ms))
+
     def card(self, points: int | str, number: str, secret: MemberSecret) -> PointsCard:
         """Returns the balance, debt and link of a member number, proven."""
-        asset = self._asset_id(points)
-        customer = derive("table entry", encode("PointsCustomer", {"member": self._member(points, number, secret)}))
-        card: PointsCard | None = self.table_entry("points.cards", asset << 96 | int.from_bytes(customer[4:16]))
+        card: PointsCard | None = self.table_entry("points.cards", self._card_position(points, number, secret))
         return card or {"balance": 0, "debt": 0, "account": None, "forwarded": 0, "offered": None}
 
     def query(self, module: str, query: Any) -> Any:
         """Runs a module's query at one validator. The response is JSON, and has no proof."""
-        return self._network.inquire(lambda peer: peer.validator.call("query", module, query))
+        return self._network.inquire(lambda peer: peer.current.call("query", module, query))
 
     def quote(self, sell: int | str, buy: int | str, units: int) -> int:
         """Returns the units that a conversion would yield now. The figure has no proof."""

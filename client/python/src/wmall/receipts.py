@@ -42,7 +42,7 @@ class Executed:
         events: list[Any] = self.events
         entries = [event["points"] for event in events if "points" in event]
         is_repeated_entry = bool(entries) and all("repeated" in entry for entry in entries)
-        return is_repeated_entry or any("repeated" in event.get("payments", ()) for event in events)
+        return is_repeated_entry or any("repeated" in event.get("payments", event.get("bills", ())) for event in events)
 
     def error(self) -> WmallError | None:
         """Returns the error of a failed transaction."""

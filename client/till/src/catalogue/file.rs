@@ -9,11 +9,12 @@ use serde::Serialize;
 use wmall_chain_runtime::mall::{Attribute, Details, FileHash, Listing, Variant};
 use wmall_ledger::json::Decimal;
 
-use crate::amount::DecimalMark;
 use crate::error::{TillError, invalid, quoted};
+use crate::findings::{Findings, PREVIEW};
 use crate::notation::Notation;
-use crate::rows::{Layout, Rows, is_total, renamed};
+use crate::rows::{Layout, Rows, UNUSED, is_total, renamed};
 use crate::sale::id;
+use crate::text::FileOptions;
 
 const ROLES: [&str; 12] = [
     "sku",
@@ -55,8 +56,7 @@ impl FromStr for CatalogueColumns {
         let is_taken = |own: usize| {
             names[own] == ROLES[own] && names.iter().filter(|name| **name == ROLES[own]).count() > 1
         };
-        // No header has a name with a space, since spaces are folded into underscores.
-        Ok(Self(std::array::from_fn(|own| if is_taken(own) { " ".into() } else { names[own].clone() })))
+        Ok(Self(std::array::from_fn(|own| if is_taken(own) { UNUSED.into() } else { names[own].clone() })))
     }
 }
 
@@ -176,19 +176,27 @@ fn in_column(mut error: TillError, role: &str) -> TillError {
 pub(super) fn read(
     input: impl Read,
     columns: &CatalogueColumns,
-    mark: Option<DecimalMark>,
+    options: &FileOptions,
+    findings: &mut Findings,
 ) -> Result<(Vec<(u64, Row)>, CatalogueTotals), TillError> {
     let hint = "name the file's columns, such as --columns sku=stock_code,name=title";
     let layout = Layout { names: columns.0.clone(), required: 1, essential: &[0], prose: Some(10), hint };
-    let (mut input, mut raw) = (input.take(MAX_BYTES), Vec::new());
-    let mut rows = Rows::open(&mut input, &layout)?;
-    let is_renamed = |(column, name): &(usize, &String)| ![ROLES[*column], " "].contains(&name.as_str());
+    let mut input = input.take(MAX_BYTES);
+    let mut raw = Vec::new();
+    let mut rows = Rows::open(&mut input, &layout, options)?;
+    if input.limit() == 0 {
+        return Err(invalid(1, "the file has more than 256 MiB", "split it"));
+    }
+    findings.encoding = rows.encoding;
+    let bad = &mut findings.bad_rows;
+    let is_renamed = |(column, name): &(usize, &String)| ![ROLES[*column], UNUSED].contains(&name.as_str());
     if let Some((_, name)) = columns.0.iter().enumerate().filter(is_renamed).find(|(at, _)| !rows.has(*at)) {
         return Err(invalid(1, format!("the header has no column {}", quoted(name)), "correct --columns"));
     }
-    let mut notation = Notation::new(mark, rows.separator, ROW_HINT);
+    let mut notation = Notation::new(options.decimal, ROW_HINT);
     let mut totals = CatalogueTotals { ignored_columns: rows.ignored(), ..CatalogueTotals::default() };
-    while let Some((line, fields)) = rows.next()? {
+    while let Some(next) = rows.next().transpose() {
+        let Some((line, fields)) = bad.keep(next)? else { continue };
         let [sku, .., name, _, _, _, _] = &fields;
         if if sku.is_empty() {
             fields.iter().any(|text| is_total(text))
@@ -207,27 +215,23 @@ pub(super) fn read(
         for ((number, text), role) in numbers.iter_mut().zip(&fields[1..]).zip(&ROLES[1..]) {
             if !(text.is_empty() || *role == "limit" && text.eq_ignore_ascii_case("none")) {
                 let read = notation.read(line, text.trim_end_matches("POINT"));
-                *number = Some(read.map_err(|error| in_column(error, role))?);
+                *number = bad.keep(read.map_err(|error| in_column(error, role)))?;
             }
         }
         raw.push((line, fields, numbers));
     }
-    drop(rows);
-    if input.limit() == 0 {
-        return Err(invalid(1, "the file has more than 256 MiB", "split it"));
-    }
-    let (mark, mut all, mut seen) = (notation.mark()?, Vec::<(u64, Row)>::new(), BTreeMap::new());
+    let mut all = Vec::<(u64, Row)>::new();
+    let mut seen = BTreeMap::new();
+    let Some(mark) = bad.keep(notation.mark())? else { return Ok((all, totals)) };
     for (line, fields, numbers) in raw {
         let row = row(fields, numbers.map(|number| number.map(|both| both[mark])))
-            .map_err(|why| invalid(line, why, ROW_HINT))?;
+            .map_err(|why| invalid(line, why, ROW_HINT));
+        let Some(row) = bad.keep(row)? else { continue };
         match all.get(*seen.entry(row.sku.clone()).or_insert(all.len())) {
             Some((_, first)) if *first == row => totals.duplicates += 1,
             Some((first, _)) => {
-                return Err(invalid(
-                    line,
-                    format!("line {first} has the SKU {} with other values", quoted(&row.sku)),
-                    "keep one row per SKU",
-                ));
+                let why = format!("line {first} has the SKU {} with other values", quoted(&row.sku));
+                bad.keep::<()>(Err(invalid(line, why, "keep one row per SKU")))?;
             }
             None => {
                 let stock = u64::from(row.stock.unwrap_or(0));
@@ -238,5 +242,11 @@ pub(super) fn read(
             }
         }
     }
+    findings.preview.extend(all.iter().take(PREVIEW).map(|(line, Row { sku, name, price, .. })| {
+        let name = name.as_ref().map(|name| format!(", name {name:?}")).unwrap_or_default();
+        let price =
+            price.map(|price| format!(", price {}", crate::amount::show(i128::from(price) * PRICE_SCALE)));
+        format!("line {line}: SKU {sku:?}{name}{}", price.unwrap_or_default())
+    }));
     Ok((all, totals))
 }

@@ -1,4 +1,4 @@
-//! Updates a shop's catalogue from a CSV file.
+//! Updates a shop's catalogue from a CSV or xlsx file.
 //!
 //! The whole file is checked before anything is sent. Only products that differ from the chain are sent, so running an
 //! import again completes one that was interrupted.
@@ -26,11 +26,13 @@ pub use self::media::{MAX_DESCRIPTION_BYTES, MAX_IMAGE_BYTES, image_type};
 use self::plan::{Files, plan};
 use crate::amount::DecimalMark;
 use crate::error::{TillError, invalid, quoted};
+use crate::findings::Findings;
+use crate::text::FileOptions;
 
 /// The size after which a transaction takes no further product.
 const BATCH_BYTES: usize = 48 << 10;
 
-/// A catalogue file in which every row is valid.
+/// A catalogue file that has been read.
 pub struct Catalogue {
     rows: Vec<(u64, Row)>,
     directory: Option<PathBuf>,
@@ -38,6 +40,8 @@ pub struct Catalogue {
     pub totals: CatalogueTotals,
     /// Whether it has descriptions or images that must be stored.
     pub needs_store: bool,
+    /// How it was read.
+    pub findings: Findings,
 }
 
 /// The result of [`Catalogue::send`].
@@ -62,9 +66,26 @@ impl Catalogue {
         mark: Option<DecimalMark>,
         directory: Option<PathBuf>,
     ) -> Result<Self, TillError> {
-        let (rows, totals) = file::read(input, columns, mark)?;
-        let needs_store = media::check(&rows, directory.as_deref())?;
-        Ok(Self { rows, directory, totals, needs_store })
+        let catalogue =
+            Self::inspect(input, columns, &FileOptions { decimal: mark, ..Default::default() }, directory)?;
+        catalogue.findings.bad_rows.check().map(|()| catalogue)
+    }
+
+    /// Like [`Self::read`], but lists the bad rows in `findings`.
+    ///
+    /// # Errors
+    ///
+    /// [`TillError::Invalid`] if the file as a whole cannot be read.
+    pub fn inspect(
+        input: impl Read,
+        columns: &CatalogueColumns,
+        options: &FileOptions,
+        directory: Option<PathBuf>,
+    ) -> Result<Self, TillError> {
+        let mut findings = Findings::default();
+        let (rows, totals) = file::read(input, columns, options, &mut findings)?;
+        let needs_store = findings.bad_rows.keep(media::check(&rows, directory.as_deref()))?.unwrap_or(false);
+        Ok(Self { rows, directory, totals, needs_store, findings })
     }
 
     /// Checks the rows against the shop's `current` catalogue.
@@ -73,6 +94,7 @@ impl Catalogue {
     ///
     /// [`TillError::Invalid`] if a product would be incomplete, or beyond a limit.
     pub fn check(&self, current: &[Offer]) -> Result<(), TillError> {
+        self.findings.bad_rows.check()?;
         let mut listed = current.iter().flat_map(|offer| &offer.product.skus);
         if let Some(sku) = listed.find(|sku| self.totals.skipped.contains(sku)) {
             let why = format!("the row of the listed SKU {} looks like a spreadsheet's totals", quoted(sku));

@@ -1,5 +1,6 @@
 //! Merchants' points, and their exchange through POINT.
 
+pub mod bills;
 pub mod exchange;
 pub mod point;
 pub mod points;

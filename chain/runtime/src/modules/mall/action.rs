@@ -56,7 +56,7 @@ pub struct Units {
     pub quantity: u32,
 }
 
-/// A sale of points that funds an order.
+/// A sale of points that funds an order or a bill.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
 #[schemars(rename = "MallConversion")]
 pub struct Conversion {
@@ -230,6 +230,8 @@ pub(crate) enum Due {
     Prune(u64),
     /// Schedules the pruning of the orders that finished before protocol 4, from this number on.
     Migrate(u64),
+    /// Deletes a part of the search index of protocol 3.
+    DropIndex,
 }
 
 fn first_few(items: impl ExactSizeIterator<Item: Into<Part>>) -> Part {

@@ -8,7 +8,7 @@ use super::error::Error;
 use super::parameters::{AD_INCOME, AD_PERIOD, AD_PLACES, MIN_BID};
 use super::rules::{MAX_CODE, period_end};
 use super::state::CODES;
-use super::words::{term, word_term, words};
+use super::words::{keyword, term, word_term, words};
 use super::{catalogue, shops};
 use crate::members::{self, Member};
 use crate::modules::prelude::*;
@@ -72,10 +72,14 @@ impl Auction {
 }
 
 /// Returns the target with its keyword as search spells it, or `None` if that is not one word.
-pub(super) fn normalised(target: &Target) -> Option<Target> {
+pub(super) fn normalised(target: &Target, protocol: u16) -> Option<Target> {
     let Target::Keyword(text) = target else { return Some(Target::Banner) };
-    let [word] = <[String; 1]>::try_from(words(text)).ok().filter(|_| is_text(text, MAX_CODE))?;
-    Some(Target::Keyword(word))
+    let word = if protocol >= 4 {
+        keyword(text)
+    } else {
+        <[String; 1]>::try_from(words(text)).ok().map(|[word]| word)
+    };
+    word.filter(|_| is_text(text, MAX_CODE)).map(Target::Keyword)
 }
 
 /// `target` must be [`normalised`].
@@ -130,7 +134,7 @@ pub(super) fn bid(
     let wmall = listed(context)?;
     let payer = context.sender;
     let account = shops::trading(context, merchant)?.merchant;
-    let target = normalised(target)
+    let target = normalised(target, context.protocol())
         .ok_or_else(|| context.reject(Code::OutOfBounds, "a keyword is one word of at most 32 bytes"))?;
     let Some(id) = context.get(&CODES, &(account, code.clone())) else {
         let reason =

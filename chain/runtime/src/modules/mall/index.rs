@@ -1,10 +1,10 @@
-//! The search index: for each term, the products that have it, best rated first.
+//! The categories, and the search index that protocol 3 keeps in the state.
 //!
-//! All lists have the same order, so a search intersects them by seeking, and stops once it has a page. Only a
-//! search with less than a page of results reads a list to its end.
+//! No query reads that index. Blocks of protocol 3 must still write it, and the upgrade to protocol 4 deletes it.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 
+use super::action::Due;
 use super::state::{PRODUCTS, Product};
 use super::words::{category_term, term, word_term, words};
 use crate::modules::prelude::*;
@@ -18,8 +18,8 @@ pub(super) const BY_SIZE: Table<Position, u64> = Table::new(MALL_MODULE, "catego
 
 /// Maximum number of a product's words that are indexed.
 const MAX_WORDS: usize = 24;
-/// Number of entries per read of the index. Neighbouring entries share a page of the state, so they cost little.
-const READ_AHEAD: usize = 64;
+/// Number of entries that one scheduled action deletes.
+const DROPPED: usize = 1024;
 
 /// A category of the storefront.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
@@ -32,12 +32,12 @@ pub struct Category {
 }
 
 /// Returns the term that all products of a shop have, or without a shop the term that every product has.
-pub(super) fn shop_term(merchant: Option<&AccountId>) -> u64 {
+fn shop_term(merchant: Option<&AccountId>) -> u64 {
     term("shop", merchant.map_or(&[], |merchant| &merchant.0))
 }
 
 /// Sorts by rating, and then by age. The lower half is the product's id.
-fn rank(product: &Product) -> u64 {
+pub(super) fn rank(product: &Product) -> u64 {
     500u64.saturating_sub(product.ratings.score()) << 32 | u64::from(product.id)
 }
 
@@ -81,7 +81,8 @@ pub(super) fn save(context: &mut Context<'_, '_>, product: &Product) {
     let at = Position(product.id.into());
     let before = context.get(&PRODUCTS, &at);
     let listed = [before.as_ref(), Some(product)].map(|product| product.filter(|one| !one.skus.is_empty()));
-    let [old, new] = listed.map(|product| product.map(keys).unwrap_or_default());
+    let [old, new] =
+        listed.map(|product| product.filter(|_| context.protocol() < 4).map(keys).unwrap_or_default());
     old.difference(&new).for_each(|key| context.delete(&INDEX, &Position(*key)));
     new.difference(&old).for_each(|key| context.put(&INDEX, &Position(*key), &()));
     for (product, change) in listed.into_iter().zip([-1, 1]) {
@@ -90,59 +91,19 @@ pub(super) fn save(context: &mut Context<'_, '_>, product: &Product) {
     context.put(&PRODUCTS, &at, product);
 }
 
-/// The part of one term's list that a search has read ahead.
-pub(super) struct Postings {
-    term: u64,
-    ranks: VecDeque<u64>,
-    /// Whether the list ends with `ranks`.
-    is_complete: bool,
-}
-
-impl Postings {
-    pub(super) fn of(term: u64) -> Self {
-        Self { term, ranks: VecDeque::new(), is_complete: false }
-    }
-}
-
-/// Finds the products that have all of some terms, in order of rank.
-pub(super) struct Matches<'a> {
-    pub(super) state: Reader<'a>,
-    pub(super) lists: Vec<Postings>,
-    /// The rank at which the search continues, or `None` at the end.
-    pub(super) from: Option<u64>,
-    /// The number of reads that the search may still make.
-    pub(super) reads: usize,
-}
-
-impl Matches<'_> {
-    /// Returns the id of the next product, or `None` at the end and when the reads are used up.
-    pub(super) fn next_product(&mut self) -> Result<Option<u32>, StateError> {
-        let mut agreeing = 0usize;
-        let count = self.lists.len();
-        for at in (0..count).cycle() {
-            let Some((from, list)) = self.from.zip(self.lists.get_mut(at)).filter(|_| self.reads > 0) else {
-                break;
-            };
-            list.ranks.drain(..list.ranks.partition_point(|rank| *rank < from));
-            if list.ranks.is_empty() && !list.is_complete {
-                let found =
-                    self.state.scan(&INDEX, key(list.term, from)..=key(list.term, u64::MAX), READ_AHEAD)?;
-                (list.is_complete, self.reads) = (found.len() < READ_AHEAD, self.reads.saturating_sub(1));
-                list.ranks.extend(found.into_iter().map(|(Position(key), ())| key as u64));
-            }
-            self.from = list.ranks.front().copied();
-            agreeing = if self.from == Some(from) { agreeing.saturating_add(1) } else { 1 };
-            if let Some(rank) = self.from.filter(|_| agreeing == count) {
-                self.from = rank.checked_add(1);
-                return Ok(Some(rank as u32));
-            }
-        }
-        Ok(None)
+pub(super) fn drop_part(context: &mut Context<'_, '_>) {
+    let part = context.scan(&INDEX, 0..=u128::MAX, DROPPED);
+    part.iter().for_each(|(at, ())| context.delete(&INDEX, at));
+    if part.len() == DROPPED {
+        context.schedule(context.time, encode(&Due::DropIndex));
     }
 }
 
 /// Whether the index has exactly the keys of these products.
 pub(super) fn is_consistent(state: Reader<'_>, products: &[Product]) -> Result<bool, StateError> {
+    if state.protocol()?.0 >= 4 {
+        return Ok(true);
+    }
     let expected = BTreeSet::from_iter(products.iter().filter(|one| !one.skus.is_empty()).flat_map(keys));
     Ok(state.scan(&INDEX, 0..=u128::MAX, usize::MAX)?.into_iter().map(|(key, ())| key.0).eq(expected))
 }

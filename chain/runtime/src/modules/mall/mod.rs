@@ -8,6 +8,7 @@ mod error;
 mod escrow;
 mod index;
 mod invariants;
+mod matching;
 mod order;
 mod parameters;
 mod place;
@@ -28,8 +29,10 @@ pub use self::action::{
 pub use self::ads::{Auction, Bid};
 use self::error::Error;
 pub use self::index::Category;
+pub use self::matching::{Clause, SearchIndex};
 pub use self::order::{Change, Delivery, LINES, Line, ORDERS, Order, OrderState, Payout};
 pub use self::parameters::STAKE;
+pub(crate) use self::place::{MAX_CONVERSIONS, sell_all};
 pub use self::query::{Query, WholeOrder};
 pub use self::reports::{Group, Report};
 pub use self::rules::{DEFAULT_RETURN_DAYS, MAX_LINES, MAX_LISTINGS, MAX_VARIANTS, MIN_GROUP, PAGE_SIZE};
@@ -95,7 +98,14 @@ impl Module for Mall {
             Due::Order(order) => steps::expire(context, order),
             Due::Prune(order) => prune::remove(context, order),
             Due::Migrate(from) => {
+                if from == 0 {
+                    context.schedule(context.time, encode(&Due::DropIndex));
+                }
                 prune::migrate(context, from);
+                Ok(())
+            }
+            Due::DropIndex => {
+                index::drop_part(context);
                 Ok(())
             }
             Due::Auction(at) => ads::advance(context, at),

@@ -18,7 +18,15 @@ use crate::modules::prelude::*;
 use crate::point::{in_point, point};
 use crate::wmall::ESCROW;
 
-const MAX_CONVERSIONS: usize = 8;
+pub(crate) const MAX_CONVERSIONS: usize = 8;
+
+/// Sells the sender's points for POINT.
+pub(crate) fn sell_all(context: &mut Context<'_, '_>, sales: Vec<Conversion>) -> Outcome {
+    sales.into_iter().try_for_each(|Conversion { merchant, units, limit }| {
+        let proceeds = Market::open(context, &merchant, false)?.take(context, units)?;
+        proceeds.within_limit(context, proceeds.point >= limit)
+    })
+}
 
 /// Sums the units of each SKU.
 pub(super) fn merged(context: &mut Context<'_, '_>, lines: Vec<Units>) -> Outcome<BTreeMap<String, u32>> {
@@ -105,10 +113,7 @@ pub(super) fn place(context: &mut Context<'_, '_>, purchase: Purchase) -> Outcom
         .map(|(sku, quantity)| reserve(context, (merchant, sku), quantity));
     let lines = lines.collect::<Result<Vec<_>, _>>()?;
     let total = agreed_total(context, &lines, max_total, min_return_days)?;
-    for Conversion { merchant, units, limit } in convert {
-        let proceeds = Market::open(context, &merchant, false)?.take(context, units)?;
-        proceeds.within_limit(context, proceeds.point >= limit)?;
-    }
+    sell_all(context, convert)?;
     let escrow = context.pot(ESCROW);
     let id = add(context.get(&LAST_ORDER, &()).unwrap_or(0), 1)?;
     pay(context, &buyer, &escrow, point(context)?, total)?;

@@ -172,7 +172,7 @@ impl ModuleQuery for Query {
                     .map(|sku| storefront::variant(state, (merchant, sku), false));
                 Response::Variants(all.collect::<Result<_, _>>()?)
             }
-            Self::Search(search) => Response::Results(storefront::search(state, &search)?),
+            Self::Search(search) => Response::Results(search.run(state, &state)?),
             Self::Categories => Response::Categories(storefront::categories(state)?),
             Self::Banners { at_ms } => {
                 Response::Offers(storefront::advertised(state, &[Target::Banner], at_ms)?)
@@ -213,7 +213,8 @@ impl ModuleQuery for Query {
                 )?)
             }
             Self::Auctions(target) => Response::Auctions(
-                ads::normalised(&target).map_or(Ok(Vec::new()), |target| ads::of_target(state, &target))?,
+                ads::normalised(&target, state.protocol()?.0)
+                    .map_or(Ok(Vec::new()), |target| ads::of_target(state, &target))?,
             ),
             Self::Bids(merchant) => Response::Auctions(ads::of_member(state, member(merchant)?)?),
             Self::Reports { merchant, at_ms } => Response::Reports(reports::list(state, merchant, at_ms)?),

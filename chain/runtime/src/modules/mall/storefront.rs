@@ -5,18 +5,16 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
 use super::action::Target;
-use super::index::{BY_SIZE, CATEGORIES, Category, Matches, Postings, shop_term};
+use super::index::{BY_SIZE, CATEGORIES, Category};
+use super::matching::{MAX_TEXT, SearchIndex, clauses, keywords};
 use super::rules::PAGE_SIZE;
 use super::state::{ITEMS, Item, PRODUCTS, Product, Ratings, Stock};
-use super::words::{category_term, word_term, words};
+use super::words::category_term;
 use super::{ads, shops};
 use crate::modules::prelude::*;
 
-/// Maximum length of a search in characters, and the number of its words that count.
-const MAX_TEXT: usize = 256;
-const MAX_WORDS: usize = 8;
-/// Maximum number of reads of the index and of skipped products per response.
-const MAX_READS: usize = 1024;
+/// Maximum number of reads of the index per response. Each yields about a page.
+const MAX_READS: usize = 40;
 /// Maximum number of categories in a response.
 const CATEGORIES_SHOWN: usize = 100;
 
@@ -151,41 +149,46 @@ pub(super) fn advertised(
     Ok(offers)
 }
 
-pub(super) fn search(state: Reader<'_>, search: &Search) -> Result<Results, StateError> {
-    let text = |text: &str| String::from_iter(text.chars().take(MAX_TEXT));
-    let words = Vec::from_iter(words(&text(&search.text)).into_iter().take(MAX_WORDS));
-    let category = search.category.as_ref().map(|category| category_term(&text(category)));
-    let mut terms = Vec::from_iter(words.iter().map(|word| word_term(word)).chain(category));
-    if terms.is_empty() || search.merchant.is_some() {
-        terms.push(shop_term(search.merchant.as_ref()));
-    }
-    let mut offers =
-        advertised(state, &Vec::from_iter(words.into_iter().map(Target::Keyword)), search.at_ms)?;
-    offers.retain(|Offer { product, .. }| {
-        search.merchant.is_none_or(|merchant| merchant == product.merchant)
-            && category.is_none_or(|category| category == category_term(&product.details.category))
-    });
-    offers.sort_by_key(|offer| {
-        (Reverse(score(offer.product.ratings, offer.bid.unwrap_or(0))), offer.product.id)
-    });
-    offers.truncate(PAGE_SIZE / 2);
-    let paid = Vec::from_iter(offers.iter().map(|offer| offer.product.id));
-    offers.retain(|_| search.from.is_none());
-    let lists = terms.into_iter().map(Postings::of).collect();
-    let mut matches = Matches { state, lists, from: search.from.or(Some(0)), reads: MAX_READS };
-    let mut shelf = Shelf::new(state, search.at_ms);
-    while let Some(id) = matches.next_product()? {
-        let Some(found) = shelf.offer(id, false)?.filter(|offer| offer.is_for_sale && !paid.contains(&id))
-        else {
-            matches.reads = matches.reads.saturating_sub(1);
-            continue;
-        };
-        if offers.len() == PAGE_SIZE {
-            return Ok(Results { offers, next: matches.from.map(|after| after.saturating_sub(1)) });
+impl Search {
+    /// Returns a page of the products that `index` finds.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`StateError`] if the state or the index cannot be read.
+    pub fn run(&self, state: Reader<'_>, index: &dyn SearchIndex) -> Result<Results, StateError> {
+        let category =
+            self.category.as_ref().map(|name| category_term(&String::from_iter(name.chars().take(MAX_TEXT))));
+        let targets = Vec::from_iter(keywords(&self.text).into_iter().map(Target::Keyword));
+        let mut offers = advertised(state, &targets, self.at_ms)?;
+        offers.retain(|Offer { product, .. }| {
+            self.merchant.is_none_or(|merchant| merchant == product.merchant)
+                && category.is_none_or(|category| category == category_term(&product.details.category))
+        });
+        offers.sort_by_key(|offer| {
+            (Reverse(score(offer.product.ratings, offer.bid.unwrap_or(0))), offer.product.id)
+        });
+        offers.truncate(PAGE_SIZE / 2);
+        let paid = Vec::from_iter(offers.iter().map(|offer| offer.product.id));
+        offers.retain(|_| self.from.is_none());
+        let clauses = clauses(&self.text, category, self.merchant);
+        let mut shelf = Shelf::new(state, self.at_ms);
+        let mut next = self.from.or(Some(0));
+        for _ in 0..MAX_READS {
+            let Some(from) = next else { break };
+            let ranks = index.find(&clauses, from, PAGE_SIZE + 1)?;
+            next = ranks.get(PAGE_SIZE).map(|last| last.saturating_add(1));
+            for rank in ranks.into_iter().filter(|rank| !paid.contains(&(*rank as u32))) {
+                let Some(found) = shelf.offer(rank as u32, false)?.filter(|offer| offer.is_for_sale) else {
+                    continue;
+                };
+                if offers.len() == PAGE_SIZE {
+                    return Ok(Results { offers, next: Some(rank) });
+                }
+                offers.push(found);
+            }
         }
-        offers.push(found);
+        Ok(Results { offers, next })
     }
-    Ok(Results { offers, next: matches.from })
 }
 
 /// Returns the largest categories, by name.

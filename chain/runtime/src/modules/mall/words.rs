@@ -22,6 +22,11 @@ fn is_separator(letter: char) -> bool {
         || matches!(letter, '\u{ff01}'..='\u{ff0f}' | '\u{ff1a}'..='\u{ff20}')
 }
 
+/// Whether a character ends a word. An apostrophe does not.
+pub(super) fn splits(letter: char) -> bool {
+    is_separator(letter) && !matches!(letter, '\'' | '’')
+}
+
 /// Returns the words of a text, in lower case and without accents or a plural `s`. Chinese and Japanese are written
 /// without spaces, so each of their characters is a word.
 pub fn words(text: &str) -> Vec<String> {
@@ -37,6 +42,18 @@ pub fn words(text: &str) -> Vec<String> {
     let is_stem = |stem: &&str| stem.len() > 2 && !stem.ends_with('s');
     let singular = |word: &str| word.strip_suffix('s').filter(is_stem).unwrap_or(word).into();
     spaced.split(' ').filter(|word| !word.is_empty()).map(singular).collect()
+}
+
+/// Returns a keyword as auctions spell it from protocol 4 on: one word, or Chinese or Japanese characters without spaces.
+pub(super) fn keyword(text: &str) -> Option<String> {
+    let narrow = |letter| match letter {
+        '\u{ff01}'..='\u{ff5e}' => char::from(u32::from(letter).saturating_sub(0xfee0) as u8),
+        _ => letter,
+    };
+    let text = String::from_iter(text.chars().map(narrow));
+    let words = words(&text);
+    let is_joined = text.split(splits).filter(|part| !self::words(part).is_empty()).count() == 1;
+    is_joined.then(|| words.concat())
 }
 
 /// Returns the key in the search index of a word, or of another `kind` of term.

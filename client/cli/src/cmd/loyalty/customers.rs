@@ -26,7 +26,7 @@ impl EntryArgs {
     async fn resolve(&self, chain: &ChainClient) -> Outcome<(Program, Option<MemberId>)> {
         let program = self.acting.program(chain).await?;
         let Some(number) = &self.member else { return Ok((program, None)) };
-        Ok((program, Some(self.secret.checked(&program, Some(&self.acting.key()?))?.member(number))))
+        Ok((program, Some(self.secret.checked(&program, Some(&self.acting.key()?))?.exact_member(number))))
     }
 
     async fn record(

@@ -7,9 +7,10 @@ use wmall_chain_runtime::explain;
 use wmall_chain_runtime::points::{Act, MAX_POINTS_DECIMALS, Program};
 use wmall_chain_runtime::settlement::obstacle;
 
+use super::connector::{self, ConnectorCommand};
 use super::customers::{self, CustomerCommand};
 use super::merchant::{MerchantOf, SecretArgs, point};
-use super::till::{self, ConnectorCommand, ImportArgs};
+use super::till::{self, ImportArgs};
 use crate::cmd::chain::amount::parse_symbol;
 use crate::cmd::chain::prelude::*;
 
@@ -47,7 +48,7 @@ pub(crate) enum PointsCommand {
     /// same command again.
     #[command(after_help = "wmall points import sales.csv --per 1.00 --key shop.key")]
     Import(ImportArgs),
-    /// Award and reverse points for sales that arrive by webhook.
+    /// Connect a merchant's own system: webhooks in both directions, opening balances and comparisons.
     #[command(subcommand)]
     Connector(ConnectorCommand),
     /// Save the secret that hashes a merchant's member numbers, for its staff.
@@ -241,7 +242,7 @@ pub(crate) async fn run(context: &Context, command: PointsCommand) -> Outcome {
         }
         PointsCommand::Customer(command) => customers::run(context, &context.chain()?, command).await,
         PointsCommand::Import(args) => till::import(context, args).await,
-        PointsCommand::Connector(ConnectorCommand::Run(args)) => till::connect(context, args).await,
+        PointsCommand::Connector(command) => connector::run(context, command).await,
         PointsCommand::Secret { sign, out } => {
             let key = load(&sign.key)?;
             let chain = context.chain()?;

@@ -53,7 +53,8 @@ pub(super) async fn rotate(context: &Context, chain: &ChainClient, args: RotateA
     if old.fingerprint() == new.fingerprint() {
         return Err(Failure::usage("-O names the current secret").hint("choose a new file"));
     }
-    let moves = Vec::from_iter(numbers.iter().map(|number| (old.member(number), new.member(number))));
+    let moves =
+        Vec::from_iter(numbers.iter().map(|number| (old.exact_member(number), new.exact_member(number))));
     if !args.out.exists() {
         new.save(&args.out).map_err(|error| failed(&error))?;
     }

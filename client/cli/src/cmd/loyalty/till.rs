@@ -1,25 +1,69 @@
-//! `wmall points import` and `wmall points connector`.
+//! `wmall points import`, and what all imports share.
 
 use std::io::Read;
-use std::net::SocketAddr;
 
 use wmall_chain_runtime::result_code;
 use wmall_client::{MallError, RecordError, Recording};
-use wmall_runtime::tls::TlsFiles;
-use wmall_till::{Columns, Connector, ConnectorOptions, DecimalMark, Export, Per, Till, TillError, Totals};
+use wmall_till::{
+    Columns, DecimalMark, Encoding, Export, ExportOptions, FileOptions, Findings, Lines, Per, Profile, Till,
+    TillError, Totals,
+};
 
 use super::merchant::{MerchantOf, SecretArgs, program_of};
 use crate::cmd::chain::prelude::*;
 
-const MIN_WEBHOOK_SECRET: usize = 16;
 const AGAIN: &str = "run the same command again; rows that are recorded will not count twice";
 
 /// The options that the importer and the connector share.
 #[derive(Debug, Args)]
-pub(crate) struct TillArgs {
+pub(crate) struct SourceArgs {
     /// Amount of a sale that earns one point, such as 1.00. The remainder earns nothing.
     #[arg(long, value_name = "AMOUNT")]
-    per: Per,
+    pub(super) per: Per,
+    /// The kind of till: woocommerce, shopify, square, or a TOML file.
+    #[arg(long, value_name = "NAME|FILE", default_value = "default")]
+    profile: PathBuf,
+}
+
+impl SourceArgs {
+    pub(super) fn profile(&self) -> Outcome<Profile> {
+        let name = self.profile.display().to_string();
+        let text = Profile::built_in(&name)
+            .map_or_else(|| wmall_runtime::text::read(&self.profile), |text| Ok(text.into()));
+        text.map_err(|why| why.to_string()).and_then(|text| text.parse()).map_err(|why| {
+    Failure::check("bad_config", format!("the profile {name} cannot be used: {}", why.trim_end()))
+      .hint("name woocommerce, shopify or square, or start a file with `wmall points connector profile default`")
+  })
+    }
+}
+
+/// What a file does not reveal about itself.
+#[derive(Debug, Args)]
+pub(crate) struct FileArgs {
+    /// Decimal mark of the numbers. [default: detected]
+    #[arg(long, value_name = "MARK")]
+    decimal: Option<Mark>,
+    /// Encoding of a CSV file, such as utf-8, gbk, big5 or windows-1252. [default: detected]
+    #[arg(long, value_name = "NAME")]
+    encoding: Option<Encoding>,
+    /// Sheet of an xlsx file. [default: the only one with data]
+    #[arg(long, value_name = "NAME")]
+    sheet: Option<String>,
+}
+
+impl FileArgs {
+    pub(crate) fn options(&self) -> FileOptions {
+        let mut options = FileOptions::default();
+        options.decimal = self.decimal.map(Into::into);
+        options.encoding = self.encoding;
+        options.sheet.clone_from(&self.sheet);
+        options
+    }
+}
+
+/// The merchant, and the keys that act for it.
+#[derive(Debug, Args)]
+pub(crate) struct TillArgs {
     /// Key file of the merchant, or of its till staff.
     #[arg(long, value_name = "FILE", env = "WMALL_KEY")]
     key: Option<PathBuf>,
@@ -31,7 +75,7 @@ pub(crate) struct TillArgs {
 }
 
 impl TillArgs {
-    async fn till(&self, context: &Context) -> Outcome<Till> {
+    pub(super) async fn till(&self, context: &Context) -> Outcome<Till> {
         let missing = || {
             Failure::usage("no key is given").hint("add --key with the key file of the merchant or its till")
         };
@@ -60,49 +104,23 @@ impl From<Mark> for DecimalMark {
 
 #[derive(Debug, Args)]
 pub(crate) struct ImportArgs {
-    /// CSV file with the columns reference, member and amount, or `-` for stdin.
+    /// CSV or xlsx file with the columns reference, member and amount, or `-` for stdin.
     file: PathBuf,
     /// Other names of the columns, such as reference=invoice,member=customer,amount=total.
+    ///
+    /// The other roles are status, type, refunded and sale. The name `none` ignores a column.
     #[arg(long, value_name = "ROLE=HEADER,...")]
     columns: Option<Columns>,
-    /// Decimal mark of the amounts. [default: detected]
-    #[arg(long, value_name = "MARK")]
-    decimal: Option<Mark>,
-    /// Check the file and show its totals, without contacting the chain.
+    /// Whether each row of a receipt has the amount of one item (sum), or the receipt's total (once).
+    #[arg(long, value_name = "sum|once")]
+    lines: Option<Lines>,
+    #[command(flatten)]
+    format: FileArgs,
+    #[command(flatten)]
+    source: SourceArgs,
+    /// Show how the file is read, and all its bad rows, without contacting the chain.
     #[arg(long)]
     dry_run: bool,
-    #[command(flatten)]
-    till: TillArgs,
-}
-
-#[derive(Debug, Subcommand)]
-pub(crate) enum ConnectorCommand {
-    /// Accept signed webhooks, queue them on disk, and record them on the ledger.
-    ///
-    /// docs/guides/till.md describes the requests. Stopping or killing the connector loses no accepted sale.
-    #[command(
-        after_help = "wmall points connector run --key shop.key --per 1.00 --dir queue --webhook-secret webhook.secret"
-    )]
-    Run(ConnectorArgs),
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct ConnectorArgs {
-    /// Directory of the queue. It is created if necessary.
-    #[arg(long)]
-    dir: PathBuf,
-    /// File with the text, of at least 16 bytes, that keys the requests' HMAC-SHA256 signatures.
-    #[arg(long, value_name = "FILE")]
-    webhook_secret: PathBuf,
-    /// Address to listen on. Any other than a loopback address needs --tls-cert.
-    #[arg(long, value_name = "IP:PORT", default_value = "127.0.0.1:7700")]
-    listen: SocketAddr,
-    /// PEM file with the certificate for HTTPS.
-    #[arg(long, value_name = "FILE", requires = "tls_key")]
-    tls_cert: Option<PathBuf>,
-    /// PEM file with the certificate's private key.
-    #[arg(long, value_name = "FILE", requires = "tls_cert")]
-    tls_key: Option<PathBuf>,
     #[command(flatten)]
     till: TillArgs,
 }
@@ -116,6 +134,12 @@ pub(crate) struct Imported {
     recorded: Option<u64>,
     /// Rows that had been recorded before.
     already_recorded: Option<u64>,
+    /// Rows whose status is void or unpaid.
+    not_paid: u64,
+    /// The columns that are not read.
+    ignored_columns: Vec<String>,
+    #[serde(flatten)]
+    findings: Findings,
 }
 
 impl Imported {
@@ -133,12 +157,18 @@ impl Imported {
         } = self.totals;
         let sent = match self.recorded.zip(self.already_recorded) {
             Some((recorded, before)) => format!("recorded now: {recorded}; recorded before: {before}"),
-            None => "dry run: nothing was sent".into(),
+            None => format!("{}dry run: nothing was sent", preview(&self.findings)),
+        };
+        let not_paid = self.not_paid;
+        let ignored = if self.ignored_columns.is_empty() {
+            String::new()
+        } else {
+            format!("ignored columns: {:?}\n", self.ignored_columns)
         };
         format!(
             "rows: {rows}; members: {members}\n  awards: {awards}, of {points_awarded} points\n  reversals: {reversals}, of \
              {points_reversed} points\n  without a member: {without_member}\n  below one point: {without_points}\n  \
-             duplicates: {duplicates}\n{sent}"
+             duplicates: {duplicates}\n  void or unpaid: {not_paid}\n{ignored}{sent}"
         )
     }
 }
@@ -166,6 +196,38 @@ pub(crate) fn failure(file: &Path, error: TillError) -> Failure {
     }
 }
 
+/// Returns the lines that show how a file was understood.
+pub(crate) fn preview(findings: &Findings) -> String {
+    let rows = String::from_iter(findings.preview.iter().map(|row| format!("  {row}\n")));
+    format!(
+        "read as {}{}\n{rows}",
+        findings.encoding.unwrap_or("xlsx"),
+        if rows.is_empty() { "" } else { ", starting with:" }
+    )
+}
+
+/// Prints the warnings, and fails with the list of bad rows if there is one.
+pub(crate) fn judge(context: &Context, file: &Path, findings: &Findings) -> Outcome {
+    let bad = &findings.bad_rows;
+    let Some(first) = bad.rows.first() else {
+        findings.warnings.iter().for_each(|warning| context.confirm(format!("warning: {warning}")));
+        return Ok(());
+    };
+    let outcome = if first.result.is_some() { "all other rows are recorded" } else { "nothing was sent" };
+    let rows =
+        Vec::from_iter(bad.rows.iter().map(|row| format!("line {}: {}", row.line, row.reason))).join("\n  ");
+    let why = match bad.count {
+        1 => format!("{}, {rows}; {outcome}", file.display()),
+        count => format!("{} has {count} bad rows; {outcome}\n  {rows}", file.display()),
+    };
+    let hints = std::collections::BTreeSet::from_iter(bad.rows.iter().map(|row| row.hint));
+    let failure = match first.result {
+        Some(code) => Failure::of_result(code, why),
+        None => Failure::check("invalid_file", why),
+    };
+    Err(failure.hint(Vec::from_iter(hints).join("; ")))
+}
+
 /// Opens a file to import, or stdin for `-`.
 pub(crate) fn open(file: &Path) -> Outcome<Box<dyn Read>> {
     Ok(match file == Path::new("-") {
@@ -177,9 +239,13 @@ pub(crate) fn open(file: &Path) -> Outcome<Box<dyn Read>> {
 pub(crate) async fn import(context: &Context, args: ImportArgs) -> Outcome {
     let failed = |error| failure(&args.file, error);
     let input = open(&args.file)?;
-    let mark = args.decimal.map(Into::into);
-    let mut export =
-        Export::read(input, &args.columns.unwrap_or_default(), mark, args.till.per).map_err(failed)?;
+    let mut options = ExportOptions::default();
+    options.profile = args.source.profile()?;
+    options.columns = args.columns.unwrap_or_default();
+    options.lines = args.lines;
+    options.file = args.format.options();
+    let mut export = Export::inspect(input, &options, args.source.per).map_err(failed)?;
+    judge(context, &args.file, &export.findings)?;
     let totals = export.totals;
     let mut sent = None;
     if !args.dry_run {
@@ -189,32 +255,19 @@ pub(crate) async fn import(context: &Context, args: ImportArgs) -> Outcome {
             bar.set_draw_target(indicatif::ProgressDrawTarget::hidden());
         }
         let result =
-            export.send(&till, |done: Recording| bar.set_position(done.recorded + done.repeated)).await;
+            export.record(&till, |done: Recording| bar.set_position(done.recorded + done.repeated)).await;
         bar.finish_and_clear();
-        sent = Some(result.map_err(failed)?);
+        let (recording, rejected) = result.map_err(failed)?;
+        if rejected.count > 0 {
+            export.findings.bad_rows = rejected;
+            return judge(context, &args.file, &export.findings);
+        }
+        sent = Some(recording);
     }
     let (recorded, already_recorded) = sent.map(|sent| (sent.recorded, sent.repeated)).unzip();
-    context.format.print(&Imported { totals, recorded, already_recorded }, Imported::describe)
-}
-
-pub(crate) async fn connect(context: &Context, args: ConnectorArgs) -> Outcome {
-    let ConnectorArgs { dir: directory, webhook_secret: file, listen, tls_cert, tls_key, till } = args;
-    let secret = wmall_runtime::text::read(&file)
-        .map_err(|e| Failure::local(format!("cannot read {}", file.display()), &e))?;
-    if secret.trim().len() < MIN_WEBHOOK_SECRET {
-        let why = format!("the secret in {} has fewer than {MIN_WEBHOOK_SECRET} bytes", file.display());
-        return Err(Failure::usage(why).hint("create one with `openssl rand -hex 32`"));
-    }
-    let tls = tls_cert.zip(tls_key).map(|(certificate, key)| TlsFiles { certificate, key, callers: None });
-    if tls.is_none() && !listen.ip().is_loopback() {
-        return Err(Failure::usage(format!("member numbers would reach {listen} unencrypted"))
-            .hint("add --tls-cert and --tls-key"));
-    }
-    let scheme = if tls.is_some() { "https" } else { "http" };
-    let options =
-        ConnectorOptions { directory, listen, tls, webhook_secret: secret.trim().into(), per: till.per };
-    let stopped = |error: std::io::Error| Failure::local("cannot run the connector", &error);
-    let connector = Connector::bind(till.till(context).await?, options).await.map_err(stopped)?;
-    line(&format!("listening on {scheme}://{}/sales", connector.address().map_err(stopped)?))?;
-    connector.run().await.map_err(stopped)
+    let Export { findings, ignored_columns, not_paid, .. } = export;
+    context.format.print(
+        &Imported { totals, recorded, already_recorded, not_paid, ignored_columns, findings },
+        Imported::describe,
+    )
 }

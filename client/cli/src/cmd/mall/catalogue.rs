@@ -2,25 +2,24 @@
 
 use wmall_chain_runtime::mall::{FileHash, Offer, OfferedVariant, Query, Ratings, Results, SHOPS, Search};
 use wmall_proto::{BucketName, FileId};
-use wmall_till::{Catalogue, CatalogueColumns, CatalogueTotals, Updated};
+use wmall_till::{Catalogue, CatalogueColumns, CatalogueTotals, Findings, Updated};
 
 use crate::cmd::chain::prelude::*;
 use crate::cmd::loyalty::merchant::{MerchantOf, merchant_of, point};
-use crate::cmd::loyalty::till::{Mark, failure, open};
+use crate::cmd::loyalty::till::{FileArgs, failure, judge, open, preview};
 
 /// Maximum number of requests of one search.
 const MAX_PAGES: usize = 100;
 
 #[derive(Debug, Args)]
 pub(crate) struct ImportArgs {
-    /// CSV file, or `-` for stdin.
+    /// CSV or xlsx file, or `-` for stdin.
     file: PathBuf,
     /// Other names of the columns, such as sku=stock_code,name=title.
     #[arg(long, value_name = "ROLE=HEADER,...")]
     columns: Option<CatalogueColumns>,
-    /// Decimal mark of the numbers. [default: detected]
-    #[arg(long, value_name = "MARK")]
-    decimal: Option<Mark>,
+    #[command(flatten)]
+    format: FileArgs,
     /// Bucket to store descriptions and images in. Buyers must not be able to write to it.
     #[arg(long)]
     bucket: Option<BucketName>,
@@ -58,6 +57,8 @@ pub(crate) struct Imported {
     totals: CatalogueTotals,
     /// Null for a dry run.
     products: Option<Updated>,
+    #[serde(flatten)]
+    findings: Findings,
 }
 
 impl Imported {
@@ -77,20 +78,22 @@ impl Imported {
             ignored,
             (!skipped.is_empty()).then(|| ("skipped", "the rows with a spreadsheet's totals".into())),
         ];
-        fields(all.into_iter().flatten())
+        let preview = if self.products.is_none() { preview(&self.findings) } else { String::new() };
+        preview + &fields(all.into_iter().flatten())
     }
 }
 
 pub(super) async fn import(context: &Context, args: ImportArgs) -> Outcome {
     let failed = |error| failure(&args.file, error);
     let directory = args.file.parent().map(Path::to_path_buf);
-    let read = Catalogue::read(
+    let read = Catalogue::inspect(
         open(&args.file)?,
         &args.columns.unwrap_or_default(),
-        args.decimal.map(Into::into),
+        &args.format.options(),
         directory,
     );
     let catalogue = read.map_err(failed)?;
+    judge(context, &args.file, &catalogue.findings)?;
     let mut products = None;
     if let Some(key) = args.key.filter(|_| !args.dry_run) {
         let key = load(&key)?;
@@ -108,7 +111,10 @@ pub(super) async fn import(context: &Context, args: ImportArgs) -> Outcome {
         products =
             Some(catalogue.send((&chain, store.as_ref()), (&key, merchant), &current).await.map_err(failed)?);
     }
-    context.format.print(&Imported { totals: catalogue.totals, products }, Imported::describe)
+    context.format.print(
+        &Imported { totals: catalogue.totals, products, findings: catalogue.findings },
+        Imported::describe,
+    )
 }
 
 pub(super) fn stars(Ratings { count, stars }: Ratings) -> String {

@@ -12,6 +12,7 @@ use super::shares::start;
 use crate::cells::{self, badge, count, name_of};
 use crate::error::{Result, not_found};
 use crate::http::Params;
+use crate::language::{tr, verbatim, word};
 use crate::names::short;
 use crate::site::Visit;
 use crate::words;
@@ -34,11 +35,11 @@ fn contender(visit: &Visit<'_>, one: &Contender) -> [Cell; 6] {
     };
     let key = show_key(&one.key);
     [
-        one.candidate
-            .as_ref()
-            .map_or(Cell::new("Not a candidate", json!(null)), |candidate| visit.account(&candidate.member)),
+        one.candidate.as_ref().map_or(Cell::new(tr!("Not a candidate"), json!(null)), |candidate| {
+            visit.account(&candidate.member)
+        }),
         Cell::new(short(&key), key).class("id"),
-        Cell::new(if one.has_seat { "yes" } else { "no" }, one.has_seat),
+        Cell::new(word(if one.has_seat { "yes" } else { "no" }), one.has_seat),
         state,
         count(one.votes),
         one.rank.map_or_else(cells::none, |rank| count(rank.into())),
@@ -140,8 +141,7 @@ pub(crate) async fn proposal(visit: &Visit<'_>, id: u64) -> Result<Document> {
         ),
     };
     let failure: Option<u16> = visit.query("gov", json!({ "failure": id })).await.unwrap_or_default();
-    let failure =
-        failure.map(|code| format!(" It was not executed: {}.", wmall_chain_runtime::explain(code)));
+    let failure = failure.map(|code| tr!(" It was not executed: {}.", wmall_chain_runtime::explain(code)));
     let head = [
         Block::Figures(vec![("yes", count(one.yes)), ("no", count(one.no)), (needed, count(one.needed))]),
         Block::text(format!("{rule}{}", failure.unwrap_or_default())),
@@ -164,11 +164,11 @@ pub(crate) async fn proposal(visit: &Visit<'_>, id: u64) -> Result<Document> {
     });
     let measures =
         Block::table(("measures", "This proposal is plain text."), ["measure", "as_signed"], measures);
-    let page = start(format!("Proposal {id}: {}", one.motion.title)).section("", head);
+    let page = start(tr!("Proposal {}: {}", id, one.motion.title)).section("", head);
     let page = if one.motion.text.is_empty() {
         page
     } else {
-        page.section("Reasons", one.motion.text.lines().map(Block::text))
+        page.section("Reasons", one.motion.text.lines().map(verbatim).map(Block::Text))
     };
     Ok(page.section("Measures", [measures]))
 }

@@ -9,6 +9,7 @@ use wmall_runtime::clock::now_ms;
 use super::shares::start;
 use crate::cells::{self, name_of};
 use crate::error::{Result, not_found};
+use crate::language::{tr, word};
 use crate::pages::asset::{find, price_cell};
 use crate::pages::path::ROWS;
 use crate::site::Visit;
@@ -16,8 +17,10 @@ use crate::site::Visit;
 fn chart(book: &Book) -> Block {
     let Some(first) = book.auctions.first() else { return Block::text("No auction has traded yet.") };
     let scale = 10f64.powi(PRICE_DECIMALS.into());
-    let series =
-        vec![("price", book.auctions.iter().map(|one| (one.time_ms, one.price as f64 / scale)).collect())];
+    let series = vec![(
+        word("price"),
+        book.auctions.iter().map(|one| (one.time_ms, one.price as f64 / scale)).collect(),
+    )];
     Block::Chart(Plot {
         key: "prices",
         unit: "POINT".into(),
@@ -33,8 +36,10 @@ async fn own_orders(visit: &Visit<'_>) -> Result<Block> {
     };
     let all: Vec<Order> = visit.query("market", json!({ "orders": account })).await?;
     let rows = all.iter().map(|Order { id, terms, until_ms, .. }| {
-        let order =
-            Cell::new(format!("{}Order {id}", if visit.can_sign { "Cancel " } else { "" }), id.to_string());
+        let order = Cell::new(
+            tr!("{}Order {}", if visit.can_sign { word("Cancel ") } else { "" }, id),
+            id.to_string(),
+        );
         [
             if visit.can_sign { order.link(format!("/do/cancel_order?order={id}")) } else { order },
             Cell::text(name_of(terms.side)),
@@ -91,7 +96,7 @@ pub(crate) async fn page(visit: &Visit<'_>, name: Option<&str>) -> Result<Docume
     );
     let offer = if names.wmall() == Some(asset) { treasury(visit).await? } else { Vec::new() };
     let head = [Block::Figures(figures), about, visit.forms(&["buy", "sell"], &format!("?asset={key}"))];
-    let title = format!("Market of {key}");
+    let title = tr!("Market of {}", key);
     Ok(if names.wmall().is_some() { start(title) } else { Document::new(title) }
         .live()
         .section("", head.into_iter().chain(offer))

@@ -9,6 +9,7 @@ use wmall_runtime::clock::now_ms;
 
 use crate::cells::{self, name_of, point};
 use crate::error::{Result, not_found, sentence};
+use crate::language::word;
 use crate::site::Visit;
 
 /// The number of months in the vesting chart.
@@ -33,10 +34,13 @@ fn vesting(visit: &Visit<'_>, equity: &Overview) -> Vec<Block> {
         (at_ms, (Allocation::ALL.iter().map(|one| one.due(listed_ms, at_ms)).sum::<u64>() / ONE_WMALL) as f64)
     };
     let span_ms = (listed_ms, months_after(listed_ms, MONTHS));
-    let series = vec![("released", (0..=MONTHS).map(released).collect())];
+    let series = vec![(word("released"), (0..=MONTHS).map(released).collect())];
     let rows = equity.grants.iter().map(|grant| {
         [
-            Cell::new(sentence(&name_of(grant.allocation)).trim_end_matches('.'), json!(grant.allocation)),
+            Cell::new(
+                sentence(&name_of(grant.allocation)).trim_end_matches(['.', '。']),
+                json!(grant.allocation),
+            ),
             visit.account(&grant.beneficiary),
             names.amount_cell(equity.asset, grant.allocation.total()),
             names.amount_cell(equity.asset, grant.released),

@@ -9,6 +9,7 @@ use wmall_pages::{Block, Plot, Shape, show_time};
 use wmall_runtime::clock::now_ms;
 
 use crate::error::Result;
+use crate::language::{is_chinese, tr, word};
 use crate::pages::history::DAY_MS;
 use crate::site::Visit;
 
@@ -111,7 +112,8 @@ pub(crate) async fn charts(visit: &Visit<'_>, program: &Program, count: u64) -> 
     supply.reverse();
     let symbol = visit.names.symbol(asset);
     let chart = |key, unit: &str, shape, series| {
-        Block::Chart(Plot { key, unit: unit.into(), shape, span_ms: (start, end), series })
+        let series = Vec::into_iter(series).map(|(name, points)| (word(name), points)).collect();
+        Block::Chart(Plot { key, unit: word(unit).into(), shape, span_ms: (start, end), series })
     };
     let of = |figure: fn(&Day) -> u64| {
         days.iter().map(|(start, day)| (*start, figure(day) as f64 / scale)).collect()
@@ -121,10 +123,7 @@ pub(crate) async fn charts(visit: &Visit<'_>, program: &Program, count: u64) -> 
         .map(|(day, active, back)| ((day, active as f64), (day, back as f64)))
         .unzip();
     let cut = cut.map(|ms| {
-        Block::Notice(format!(
-            "The charts cover only the latest {read} transactions, since {}.",
-            show_time(ms)
-        ))
+        Block::Notice(tr!("The charts cover only the latest {} transactions, since {}.", read, show_time(ms)))
     });
     let points = chart(
         "points_by_day",
@@ -143,7 +142,10 @@ pub(crate) async fn charts(visit: &Visit<'_>, program: &Program, count: u64) -> 
                 "members_by_day",
                 "members",
                 Shape::Days,
-                vec![("active", active), ("returning", returning)],
+                vec![
+                    ("active", active),
+                    (if is_chinese() { "returning customers" } else { "returning" }, returning),
+                ],
             ),
             Block::text(
                 "An active member has a till entry on that day. A returning one has an earlier entry in this period too.",

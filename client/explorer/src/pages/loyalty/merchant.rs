@@ -13,6 +13,7 @@ use super::charts::charts;
 use crate::cells::{self, badge, count, name_of};
 use crate::error::{Result, invalid, not_found, sentence};
 use crate::http::Params;
+use crate::language::{tr, verbatim, word};
 use crate::pages::account::tabs;
 use crate::pages::asset::Market;
 use crate::pages::history::DAY_MS;
@@ -30,7 +31,9 @@ fn program(visit: &Visit<'_>, merchant: &AccountId) -> Result<Program> {
 }
 
 fn start(visit: &Visit<'_>, merchant: &AccountId, title: &str) -> Document {
-    Document::new(format!("{title}{}", visit.names.who(merchant))).tabs(tabs(visit, merchant))
+    let name = visit.names.who(merchant);
+    Document::new(if title.is_empty() { verbatim(&name) } else { tr!("{0} of {1}", title, name) })
+        .tabs(tabs(visit, merchant))
 }
 
 /// Returns the links to a wallet's forms for this merchant. The explorer has none.
@@ -94,7 +97,7 @@ pub(crate) async fn overview(visit: &Visit<'_>, merchant: AccountId, query: &Par
             points.into_iter().chain([Block::Links(spans.into_iter().chain([proof]).collect())]),
         )
         .half("Points outstanding", outstanding)
-        .half("Members", members))
+        .half("Customers", members))
 }
 
 pub(crate) async fn staff(visit: &Visit<'_>, merchant: AccountId) -> Result<Document> {
@@ -123,7 +126,7 @@ pub(crate) async fn staff(visit: &Visit<'_>, merchant: AccountId) -> Result<Docu
     );
     let is_own = visit.viewer.accounts.first() == Some(&merchant);
     let actions = forms(visit, &merchant, if is_own { &["add_staff", "remove_staff"] } else { &[] });
-    Ok(start(visit, &merchant, "Staff of ").section("", [table, actions]))
+    Ok(start(visit, &merchant, word("Staff")).section("", [table, actions]))
 }
 
 fn state(statement: &Statement) -> Cell {
@@ -136,10 +139,10 @@ fn state(statement: &Statement) -> Cell {
 
 /// Returns the table of a period's movements, between its opening and closing balance.
 fn lines(period: &Period) -> Block {
-    let total = |item: &str, units: i128| [Cell::text(item), cells::none(), cells::point(units)];
+    let total = |item: &str, units: i128| [Cell::text(word(item)), cells::none(), cells::point(units)];
     let lines = period.lines.iter().map(|line| {
         [
-            Cell::text(sentence(&name_of(line.kind)).trim_end_matches('.')),
+            Cell::text(sentence(&name_of(line.kind)).trim_end_matches(['.', '。'])),
             count(line.count),
             cells::point(line.signed()),
         ]
@@ -155,7 +158,7 @@ fn lines(period: &Period) -> Block {
 
 pub(crate) async fn statements(visit: &Visit<'_>, merchant: AccountId, query: &Params) -> Result<Document> {
     let program = program(visit, &merchant)?;
-    let page = start(visit, &merchant, "Statements of ");
+    let page = start(visit, &merchant, word("Statements"));
     let deposit: Option<Deposit> = visit.query("settlement", json!({ "deposit": merchant })).await?;
     let Some(Deposit { mut open, .. }) = deposit else {
         return Ok(page.section("", [Block::text("The merchant has not paid its deposit yet.")]));
@@ -168,7 +171,7 @@ pub(crate) async fn statements(visit: &Visit<'_>, merchant: AccountId, query: &P
         visit.query("settlement", json!({ "statements": { "merchant": merchant, "from": first } })).await?;
     let rows = closed.iter().filter(|statement| statement.period.number < before).rev().map(|statement| {
         let Period { number, from_ms, until_ms, .. } = statement.period;
-        let link = Cell::new(format!("Statement {number}"), number).link(format!("{path}/{number}"));
+        let link = Cell::new(tr!("Statement {}", number), number).link(format!("{path}/{number}"));
         [
             link,
             cells::time(from_ms),
@@ -191,7 +194,7 @@ pub(crate) async fn statements(visit: &Visit<'_>, merchant: AccountId, query: &P
         Block::Facts(vec![("opened", cells::time(open.from_ms)), ("closes", cells::time(open.until_ms))]);
     let proof = Block::Links(vec![("proof_file", format!("/assets/{}/proof", program.asset))]);
     Ok(page
-        .section(&format!("Open statement {}", open.number), [facts, lines(&open), points, proof])
+        .section(&tr!("Open statement {}", open.number), [facts, lines(&open), points, proof])
         .section("Closed statements", [table, older]))
 }
 
@@ -247,7 +250,7 @@ pub(crate) async fn statement(visit: &Visit<'_>, merchant: AccountId, period: u3
     };
     let form = form.filter(|_| visit.can_sign && statement.paid.is_none());
     links.extend(form.map(|name| (name, format!("/do/{name}?merchant={address}&period={period}"))));
-    Ok(Document::new(format!("Statement {period} of {}", visit.names.who(&merchant)))
+    Ok(Document::new(tr!("Statement {} of {}", period, visit.names.who(&merchant)))
         .tabs(if is_own { tabs(visit, &merchant) } else { Vec::new() })
         .section("", [Block::Facts(facts), Block::Links(links)])
         .section("Movements of the deposit", [lines(&statement.period)])
@@ -259,11 +262,11 @@ async fn movements(visit: &Visit<'_>, merchant: &AccountId, query: serde_json::V
     let owed: Option<Liability> = visit.query("settlement", query).await.unwrap_or_default();
     let rows =
         owed.filter(|_| visit.viewer.may_see(Audience::Account(*merchant))).into_iter().flat_map(|owed| {
-            let points = owed
-                .movements()
-                .map(|(item, units)| [Cell::text(item), Cell::text(visit.names.points(merchant, units))]);
+            let points = owed.movements().map(|(item, units)| {
+                [Cell::text(word(item)), Cell::text(visit.names.points(merchant, units))]
+            });
             let values = [("liability", owed.value), ("required cover", owed.cover)]
-                .map(|(item, units)| [Cell::text(item), cells::point(units)]);
+                .map(|(item, units)| [Cell::text(word(item)), cells::point(units)]);
             points.into_iter().chain(values)
         });
     Block::table(("movements", "No movements of points are shown."), ["points", "amount"], rows)

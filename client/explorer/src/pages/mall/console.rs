@@ -10,6 +10,7 @@ use super::orders::list;
 use crate::cells::{self, badge, count, point, words};
 use crate::error::{Result, sentence};
 use crate::http::Params;
+use crate::language::tr;
 use crate::pages::path::ROWS;
 use crate::site::Visit;
 
@@ -110,7 +111,10 @@ fn bids(
                 false => (badge("outbid", "danger"), cells::none()),
             };
             let (target, bidder) = (
-                words(sentence(&auction.target.to_string()).trim_end_matches('.')),
+                words(match &auction.target {
+                    Target::Keyword(text) => tr!("The keyword {}", format!("{text:?}")),
+                    other => sentence(&other.to_string()).trim_end_matches(['.', '。']).into(),
+                }),
                 visit.names.who(&bid.merchant),
             );
             [

@@ -8,6 +8,7 @@ use wmall_ledger::AccountId;
 use wmall_pages::{Cell, Document};
 
 use crate::error::Result;
+use crate::language::tr;
 use crate::site::Visit;
 
 /// Starts a page for buyers.
@@ -41,7 +42,8 @@ pub(super) fn console(visit: &Visit<'_>, merchant: &AccountId, title: &str) -> R
         ("Market reports", "/reports"),
     ];
     let tabs = tabs.map(|(label, path)| (label, format!("{}{path}", shop_path(merchant))));
-    Ok(Document::new(format!("{title} of {}", visit.names.who(merchant))).tabs(tabs.into()))
+    Ok(Document::new(tr!("{0} of {1}", crate::language::word(title), visit.names.who(merchant)))
+        .tabs(tabs.into()))
 }
 
 /// A merchant, linked to its products.
@@ -55,8 +57,8 @@ pub(crate) fn product(id: u32, text: &str) -> Cell {
 
 pub(super) fn rating(ratings: Ratings) -> Cell {
     let text = match ratings.count {
-        0 => "No ratings".into(),
-        count => format!("{:.1} of 5 stars ({count})", ratings.stars as f64 / count as f64),
+        0 => tr!("No ratings"),
+        count => tr!("{} of 5 stars ({})", format!("{:.1}", ratings.stars as f64 / count as f64), count),
     };
     Cell::new(text, json!(ratings))
 }

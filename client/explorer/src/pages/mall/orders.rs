@@ -1,13 +1,15 @@
 //! Lists of orders, and an order's page with the steps that its caller may take.
 
+use futures_util::{StreamExt, TryStreamExt, stream};
 use wmall_chain_runtime::Audience;
-use wmall_chain_runtime::mall::{Order, OrderState, PAGE_SIZE, Party, Query, Step, WholeOrder};
+use wmall_chain_runtime::mall::{Line, Order, OrderState, PAGE_SIZE, Party, Query, Step, WholeOrder};
 use wmall_pages::{Block, Cell, Document};
 
 use super::frame::{self, start};
 use crate::cells::{self, badge, count, name_of, point, words};
 use crate::error::{Result, denied, not_found, sentence};
 use crate::http::Params;
+use crate::language::tr;
 use crate::site::Visit;
 
 fn state(state: OrderState) -> Cell {
@@ -85,6 +87,19 @@ pub(crate) async fn find(visit: &Visit<'_>, id: u64) -> Result<WholeOrder> {
     Err(not_found("there is no such order").hint("Check its number."))
 }
 
+/// Returns the current name of each line's product, and the path of its picture.
+pub(crate) async fn products(visit: &Visit<'_>, lines: &[Line]) -> Result<Vec<(String, Option<String>)>> {
+    let describe = |line: Line| async move {
+        let offer = super::storefront::offer(visit, line.product).await?;
+        let details = offer.product.details;
+        let has_image = visit.site.store.is_some() && !details.images.is_empty();
+        let variant = offer.variants.iter().find(|one| one.sku == line.sku && !one.name.is_empty());
+        let name = variant.map_or(details.name.clone(), |one| format!("{} ({})", details.name, one.name));
+        Ok((name, has_image.then(|| format!("/mall/products/{}/images/0", line.product))))
+    };
+    stream::iter(lines.to_vec()).map(describe).buffered(16).try_collect().await
+}
+
 /// Returns the names of the forms that the caller can use for an order now.
 fn steps(visit: &Visit<'_>, order: &Order) -> Vec<&'static str> {
     let text = String::new;
@@ -149,14 +164,15 @@ pub(super) async fn page(visit: &Visit<'_>, id: u64) -> Result<Document> {
         visit.forms(&steps(visit, &order), &format!("?order={id}")),
         Block::Links(address.into_iter().collect()),
     ];
-    let rows = lines.iter().map(|line| {
+    let rows = lines.iter().zip(products(visit, &lines).await?).map(|(line, (name, image))| {
         let [quantity, returning, returned] =
             [line.quantity, line.returning, line.returned].map(|units| count(units.into()));
         let (return_by, stars) =
             (order.return_by_ms(line).map(cells::time), line.stars.map(|stars| count(stars.into())));
         let [return_by, stars] = [return_by, stars].map(|cell| cell.unwrap_or_else(cells::none));
         [
-            frame::product(line.product, &line.sku),
+            frame::product(line.product, &name).image(image),
+            words(&line.sku),
             point(line.price),
             quantity,
             returning,
@@ -167,7 +183,7 @@ pub(super) async fn page(visit: &Visit<'_>, id: u64) -> Result<Document> {
     });
     let lines = Block::table(
         ("lines", ""),
-        ["sku", "price", "quantity", "returning", "returned", "return_by", "stars"],
+        ["product", "sku", "price", "quantity", "returning", "returned", "return_by", "stars"],
         rows,
     );
     let history = order
@@ -175,7 +191,7 @@ pub(super) async fn page(visit: &Visit<'_>, id: u64) -> Result<Document> {
         .iter()
         .map(|change| [cells::time(change.at_ms), state(change.state), words(&change.note)]);
     let history = Block::table(("history", ""), ["time", "state", "note"], history);
-    let page = start(visit, format!("Order {id}"))
+    let page = start(visit, tr!("Order {}", id))
         .section("", head)
         .section("Goods", [lines])
         .section("History", [history]);

@@ -14,6 +14,7 @@ use super::frame::{self, rating, start};
 use crate::cells::{self, badge, count, words};
 use crate::error::{Result, not_found};
 use crate::http::{Params, Reply};
+use crate::language::{tr, verbatim};
 use crate::names::point;
 use crate::site::Visit;
 
@@ -44,7 +45,9 @@ pub(crate) fn cards(
                 .map(|price| ("lowest_price", cells::point(price))),
         );
         facts.extend([("shop", frame::shop(visit, &product.merchant)), ("rating", rating(product.ratings))]);
-        facts.extend(bid.map(|_| ("paid_place", Cell::new("Advertisement", true).class("badge warning"))));
+        facts.extend(
+            bid.map(|_| ("paid_place", Cell::new(tr!("Advertisement"), true).class("badge warning"))),
+        );
         let is_available = *is_for_sale && variants.iter().any(|variant| variant.available > 0);
         facts.extend((!is_available).then(|| ("availability", badge("sold out", "danger"))));
         let has_image = visit.site.store.is_some() && !product.details.images.is_empty();
@@ -62,7 +65,7 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
         at_ms: now_ms(),
     };
     let is_front = search == Search { at_ms: search.at_ms, ..Search::default() };
-    let title = search.merchant.map_or("Mall".into(), |merchant| visit.names.who(&merchant));
+    let title = search.merchant.map_or("Mall".into(), |merchant| verbatim(&visit.names.who(&merchant)));
     let (Results { offers, next }, categories): (_, Vec<Category>) =
         (visit.mall(Query::Search(search)).await?, visit.mall(Query::Categories).await?);
     let banners: Vec<Offer> =
@@ -109,10 +112,14 @@ pub(super) async fn image(visit: &Visit<'_>, product: u32, index: usize) -> Resu
     Ok(Reply::Image(image_type(&bytes).ok_or_else(missing)?, bytes))
 }
 
+pub(crate) async fn description_text(visit: &Visit<'_>, id: FileHash) -> Option<String> {
+    String::from_utf8(read(visit, id, MAX_DESCRIPTION_BYTES).await?).ok()
+}
+
 async fn description(visit: &Visit<'_>, id: FileHash) -> Vec<Block> {
-    let text = read(visit, id, MAX_DESCRIPTION_BYTES).await.and_then(|bytes| String::from_utf8(bytes).ok());
-    let text = text.unwrap_or_else(|| "The description cannot be read from the store now.".into());
-    let paragraphs = text.lines().filter(|line| !line.trim().is_empty()).map(Block::text);
+    let text = description_text(visit, id).await;
+    let text = text.unwrap_or_else(|| tr!("The description cannot be read from the store now."));
+    let paragraphs = text.lines().filter(|line| !line.trim().is_empty()).map(verbatim).map(Block::Text);
     paragraphs.chain([Block::Facts(vec![("description_cid", cells::id(FileId(id.0)))])]).collect()
 }
 
@@ -121,6 +128,13 @@ fn buying(
     Offer { product, variants, is_for_sale, .. }: &Offer,
     query: &Params,
 ) -> Vec<Block> {
+    if !visit.can_sign && visit.has_app() {
+        let product = product.id.to_string();
+        return vec![Block::Links(vec![(
+            "buy_in_your_wallet",
+            referral(query).url("/app/#product", &[("id", &product)]),
+        )])];
+    }
     if !visit.can_sign {
         return vec![Block::text(
             "To buy this product, open the same page in your wallet: wmall wallet open.",
@@ -158,7 +172,7 @@ pub(super) async fn product(visit: &Visit<'_>, id: u32, query: &Params) -> Resul
         ("shop", frame::shop(visit, &product.merchant)),
         ("category", words(&details.category).link(category)),
         ("rating", rating(product.ratings)),
-        ("return_period", Cell::new(format!("{} days", details.return_days), details.return_days)),
+        ("return_period", Cell::new(tr!("{} days", details.return_days), details.return_days)),
     ];
     if let Some(Shop { terms, ratings, .. }) = visit.mall(Query::Shop(product.merchant)).await? {
         facts.push(("shop_rating", rating(ratings)));
@@ -167,10 +181,8 @@ pub(super) async fn product(visit: &Visit<'_>, id: u32, query: &Params) -> Resul
                 ("earned_per_point", Cell::text(visit.names.points(&product.merchant, terms.earn)))
             }));
         let own = visit.viewer.accounts.first().filter(|_| terms.referral_bps > 0);
-        let text = format!(
-            "Earn {} of each order through this link",
-            crate::words::percent(terms.referral_bps.into())
-        );
+        let text =
+            tr!("Earn {} of each order through this link", crate::words::percent(terms.referral_bps.into()));
         facts
             .extend(own.map(|own| ("referral", cells::link(&text, format!("{path}?ref={}", own.address())))));
     }
@@ -192,7 +204,7 @@ pub(super) async fn product(visit: &Visit<'_>, id: u32, query: &Params) -> Resul
         ["sku", "variant", "price", "available", "limit_per_buyer"],
         variants,
     );
-    let page = start(visit, &details.name)
+    let page = start(visit, verbatim(&details.name))
         .half("", about)
         .half("Buy", buying(visit, &offer, query))
         .section("Variants", [variants]);

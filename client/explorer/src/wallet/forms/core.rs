@@ -9,6 +9,7 @@ use wmall_pages::Field;
 use super::fields::{address, file, number, reference, text};
 use crate::error::{Result, invalid, mistyped};
 use crate::http::Params;
+use crate::language::tr;
 use crate::wallet::dialog::{Dialog, Input, Intent, Step};
 use crate::wallet::{home, request};
 
@@ -51,9 +52,15 @@ pub(super) async fn request_payment(form: &mut Dialog<'_>) -> Step {
     let mut assets = Vec::from_iter(names.assets.keys().copied());
     assets.sort_by_cached_key(|asset| (names.program_of(*asset).is_none(), names.point() != Some(*asset)));
     form.form.button = "Continue";
+    // A merchant's staff ask on its behalf, unless they choose their own account.
+    let own = form.key.account();
+    let mut payees = Vec::from_iter(form.visit.merchants().copied());
+    payees.extend((!payees.contains(&own)).then_some(own));
+    let options = payees.iter().map(|payee| (payee.address(), crate::language::verbatim(&names.who(payee))));
+    let payee = form.field(Field::select("merchant", "Pay to", options));
     let inputs = form.ask("Request a payment", "", payment(form.assets(assets)))?;
     let values = Params(inputs.map(|input| (input.name.into(), input.text().into())).into());
-    Ok(Intent::Show(request::create(form.visit, form.key, &values)?))
+    Ok(Intent::Show(request::create(form.visit, payee.optional()?.unwrap_or(payees[0]), &values)?))
 }
 
 pub(super) async fn pay_request(form: &mut Dialog<'_>) -> Step {
@@ -102,7 +109,7 @@ pub(super) async fn set_status(form: &mut Dialog<'_>) -> Step {
 
 pub(super) async fn set_parameter(form: &mut Dialog<'_>) -> Step {
     let all = form.visit.rpc.module_parameters().await?;
-    let all = all.iter().map(|found| (&found.name, format!("{} (now {})", found.name, found.value)));
+    let all = all.iter().map(|found| (&found.name, tr!("{} (now {})", found.name, found.value)));
     let value = number("value", "Value").hint("It applies from the next epoch.");
     let fields = [Field::select("name", "Parameter", all), value];
     let [name, value] = form.ask("Set a parameter", about_decision(form).await?, fields)?;

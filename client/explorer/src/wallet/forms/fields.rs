@@ -5,8 +5,10 @@ use wmall_chain_runtime::members::{Role, Status};
 use wmall_chain_runtime::points::Program;
 use wmall_ledger::AssetId;
 use wmall_pages::Field;
+use wmall_till::FileOptions;
 
 use crate::error::{Result, mistyped};
+use crate::language::tr;
 use crate::wallet::dialog::{Dialog, Input};
 
 type Options = Vec<(String, String)>;
@@ -31,9 +33,20 @@ pub(super) fn reference() -> Field {
     text("reference", "Reference").optional().hint("An order or receipt number. Each counts once.")
 }
 
-pub(super) fn decimal_mark() -> Field {
+/// The fields for [`file_options`].
+pub(super) fn file_format() -> [Field; 3] {
     let marks = [("", "Detect"), ("point", "Point: 1,234.50"), ("comma", "Comma: 1.234,50")];
-    Field::select("decimal", "Decimal mark", marks)
+    let encoding =
+        text("encoding", "Encoding").optional().hint("Such as utf-8, gbk or big5. It is usually detected.");
+    [Field::select("decimal", "Decimal mark", marks), encoding, text("sheet", "Sheet").optional()]
+}
+
+pub(super) fn file_options([decimal, encoding, sheet]: [Input<'_>; 3]) -> Result<FileOptions> {
+    let mut options = FileOptions::default();
+    options.decimal = decimal.optional()?;
+    options.encoding = encoding.optional()?;
+    options.sheet = sheet.optional()?;
+    Ok(options)
 }
 
 impl Dialog<'_> {
@@ -67,7 +80,7 @@ impl Dialog<'_> {
     pub(super) async fn owned(&self, all: Vec<AssetId>) -> Result<Options> {
         let names = &self.visit.names;
         let option = |(asset, units)| {
-            (names.key(asset), format!("{} (you have {})", names.key(asset), names.amount(asset, units)))
+            (names.key(asset), tr!("{} (you have {})", names.key(asset), names.amount(asset, units)))
         };
         Ok(self.balances(all).await?.into_iter().map(option).collect())
     }
@@ -78,7 +91,7 @@ impl Dialog<'_> {
         all.filter(|member| {
             role.is_none_or(|role| member.roles.contains(&role) && member.status == Status::Active)
         })
-        .map(|member| (member.account.address(), member.name.clone()))
+        .map(|member| (member.account.address(), crate::language::verbatim(&member.name)))
         .collect()
     }
 

@@ -9,15 +9,17 @@ use wmall_chain_runtime::{Audience, exchange, reserve, settlement};
 use wmall_client::{DEFAULT_SLIPPAGE_BPS, Trade};
 use wmall_ledger::{AccountId, AssetId};
 use wmall_pages::{Cell, Field};
-use wmall_till::{Export, member_number};
+use wmall_till::{Export, ExportOptions, Profile, member_number};
 
 use super::core::about_decision;
-use super::fields::{address, decimal_mark, file, number, reference, text};
+use super::fields::{address, file, file_format, file_options, number, reference, text};
 use crate::cells::{self, count};
 use crate::error::{Result, denied, invalid, invalid_file, mistyped, unavailable};
+use crate::language::tr;
 use crate::names::point;
 use crate::wallet::actions::{Plan, Review};
 use crate::wallet::dialog::{Dialog, Input, Intent, Step};
+use crate::wallet::mall::import::findings;
 
 /// Returns the merchant that the URL names, or else the caller's first.
 fn merchant(form: &mut Dialog<'_>) -> Result<AccountId> {
@@ -53,7 +55,7 @@ fn member(form: &mut Dialog<'_>, program: &Program, number: Input<'_>) -> Result
         .map_err(invalid)?
         .ok_or_else(|| invalid("the member number is empty"))?;
     form.facts.push(("member_number", cells::words(number)));
-    Ok(secret_of(form, program)?.member(number))
+    Ok(secret_of(form, program)?.exact_member(number))
 }
 
 fn receipt(label: &'static str) -> Field {
@@ -168,22 +170,39 @@ pub(super) async fn offer_link(form: &mut Dialog<'_>) -> Step {
 
 pub(super) async fn upload_till_export(form: &mut Dialog<'_>) -> Step {
     let program = own_points(form).await?;
-    let about = "A CSV file of up to 64 MiB with the columns reference, member and amount. Rows that were recorded \
+    let about = "A CSV or xlsx file of up to 64 MiB with the columns reference, member and amount. Rows that were recorded \
                  before do not count again.";
     let example = "Such as reference=invoice,member=customer,amount=total";
+    let [mark, encoding, sheet] = file_format();
+    let tills =
+        [("default", "Any"), ("woocommerce", "WooCommerce"), ("shopify", "Shopify"), ("square", "Square")];
+    let lines = [
+        ("", "One row per receipt"),
+        ("sum", "Sum: each row is an item"),
+        ("once", "Once: each row has the total"),
+    ];
     let fields = [
         file("Export"),
         number("per", "Amount that earns one point").value("1.00"),
         text("columns", "Other column names").optional().hint(example),
-        decimal_mark(),
+        Field::select("profile", "Kind of till", tills),
+        Field::select("lines", "Rows of one receipt", lines),
+        mark,
+        encoding,
+        sheet,
     ];
-    let [export, per, columns, mark] = form.ask("Upload a till export", about, fields)?;
+    let [export, per, columns, profile, lines, format @ ..] =
+        form.ask("Upload a till export", about, fields)?;
     let secret = secret_of(form, &program)?;
     let export = std::io::Cursor::new(export.file());
-    let columns = columns.optional()?.unwrap_or_default();
+    let mut options = ExportOptions::default();
+    options.columns = columns.optional()?.unwrap_or_default();
     let per = per.get()?;
-    let mark = mark.optional()?;
-    let read = tokio::task::spawn_blocking(move || Export::read(export, &columns, mark, per));
+    options.lines = lines.optional()?;
+    options.file = file_options(format)?;
+    options.profile =
+        Profile::built_in(profile.text()).and_then(|text| text.parse().ok()).unwrap_or_default();
+    let read = tokio::task::spawn_blocking(move || Export::inspect(export, &options, per));
     let export = read.await.map_err(|why| unavailable("internal", why))?.map_err(invalid_file)?;
     let totals = export.totals;
     let fees = form.chain.parameters().await?.fees;
@@ -200,10 +219,10 @@ pub(super) async fn upload_till_export(form: &mut Dialog<'_>) -> Step {
             let units = parts
                 .iter()
                 .fold(0u64, |sum, (price, count)| sum.saturating_add(price.saturating_mul(*count)));
-            format!("about {}", form.visit.names.amount(AssetId(fees.asset), units))
+            tr!("about {}", form.visit.names.amount(AssetId(fees.asset), units))
         }
     };
-    let facts = vec![
+    let mut facts = vec![
         ("rows", count(totals.rows)),
         ("members", count(totals.members)),
         ("points_awarded", count(totals.points_awarded)),
@@ -211,9 +230,10 @@ pub(super) async fn upload_till_export(form: &mut Dialog<'_>) -> Step {
         ("without_a_member", count(totals.without_member)),
         ("too_small", count(totals.without_points)),
         ("duplicates", count(totals.duplicates)),
-        ("fee", Cell::text(fee)),
+        ("fee", Cell::text(crate::language::word(&fee))),
     ];
-    let summary = format!(
+    facts.extend(findings(&export.findings, &export.ignored_columns)?);
+    let summary = tr!(
         "Record {} sales and {} refunds of {}",
         totals.awards,
         totals.reversals,

@@ -1,5 +1,7 @@
 //! Forms for orders and shops.
 
+use std::sync::LazyLock;
+
 use wmall_chain_api::{AddressSecret, show_amount};
 use wmall_chain_runtime::mall::{
     self, Act, Query, Report, STAKE, Shop, StockChange, Target, Terms, Units, WholeOrder,
@@ -8,19 +10,22 @@ use wmall_chain_runtime::wmall::WMALL_DECIMALS;
 use wmall_client::PayWith;
 use wmall_pages::{Cell, Field};
 use wmall_proto::BucketName;
-use wmall_till::DecimalMark;
+use wmall_runtime::clock::now_ms;
+use wmall_till::{DecimalMark, FileOptions};
 
-use super::fields::{decimal_mark, file, number, text};
+use super::fields::{file, file_format, file_options, number, text};
 use crate::cells;
 use crate::error::{Result, invalid, mistyped};
+use crate::language::tr;
 use crate::names::point;
-use crate::pages::mall::orders::find;
+use crate::pages::mall::orders::{find, products};
 use crate::wallet::actions::{Plan, Review};
 use crate::wallet::dialog::{Dialog, Intent, Step};
 use crate::wallet::mall::cart;
 use crate::wallet::mall::checkout::Checkout;
 use crate::wallet::mall::import::{Import, as_file};
 
+const ALL_POINTS: &str = "*";
 const PUBLIC: &str = "Validators and auditors can read it, and it cannot be deleted.";
 
 fn reason() -> Field {
@@ -66,11 +71,14 @@ pub(super) async fn checkout(form: &mut Dialog<'_>) -> Step {
         .optional()
         .hint("It is encrypted to the shop, and never reaches the ledger.");
     let address = if shop.terms.address_bucket.is_empty() { "" } else { form.field(address).text() };
-    let owned = form.balances(form.points()).await?.into_iter().filter(|(_, units)| *units > 0);
+    let mut owned = form.balances(form.points()).await?;
+    owned.retain(|(_, units)| *units > 0);
+    let all = (owned.len() > 1).then(|| (ALL_POINTS.into(), "All my points, and the rest in POINT".into()));
     let option = |(asset, units)| {
-        (names.key(asset), format!("Up to {}, and the rest in POINT", names.amount(asset, units)))
+        (names.key(asset), tr!("Up to {}, and the rest in POINT", names.amount(asset, units)))
     };
-    let options = [(String::new(), "POINT".into())].into_iter().chain(owned.map(option));
+    let options =
+        [(String::new(), "POINT".into())].into_iter().chain(all).chain(owned.iter().copied().map(option));
     let about = "The payment is held until the order closes, and returns to you if the shop does not ship.";
     let [pay_with] = form.ask("Checkout", about, [Field::select("pay_with", "Pay with", options)])?;
 
@@ -84,15 +92,27 @@ pub(super) async fn checkout(form: &mut Dialog<'_>) -> Step {
     choices.lines = cart::units(&lines);
     choices.reference = cart::reference(&lines);
     choices.referrer = lines.iter().rev().find_map(|line| line.referrer);
-    if let Some(symbol) = pay_with.filled() {
+    if pay_with.text() == ALL_POINTS {
+        for (asset, units) in owned {
+            let Some(merchant) = names.program_of(asset).map(|program| program.merchant) else { continue };
+            let is_fresh =
+                form.chain.rate(&merchant).await?.is_some_and(|rate| rate.at(now_ms()).until_ms > now_ms());
+            if is_fresh
+                && choices.pay_with.len() < 8
+                && form.chain.quote(Some(merchant), None, units).await? > 0
+            {
+                choices.pay_with.push(PayWith { merchant, units: None });
+            }
+        }
+    } else if let Some(symbol) = pay_with.filled() {
         choices.pay_with.push(PayWith { merchant: form.program(symbol).await?.merchant, units: None });
     }
     let mut order = form.chain.checkout(buyer, shop, choices).await.map_err(mistyped)?;
     let days = order.purchase.min_return_days;
-    form.facts.push(("shortest_return_period", Cell::new(format!("{days} days"), days)));
+    form.facts.push(("shortest_return_period", Cell::new(tr!("{} days", days), days)));
     form.facts.extend(order.purchase.referrer.map(|referrer| ("referrer", names.account_cell(&referrer))));
     let (shown, address) = match Vec::from_iter(address.lines()) {
-        lines if lines.is_empty() => ("No address".into(), None),
+        lines if lines.is_empty() => (tr!("No address"), None),
         lines => {
             form.visit.site.required_store()?;
             (lines.join(", "), order.deliver_to(&lines.join("\n"))?)
@@ -136,14 +156,32 @@ pub(super) async fn confirm_receipt(form: &mut Dialog<'_>) -> Step {
 }
 
 pub(super) async fn return_goods(form: &mut Dialog<'_>) -> Step {
+    /// The most units of a line that a list offers one by one.
+    const LISTED: u32 = 50;
+    static NAMES: LazyLock<Vec<String>> =
+        LazyLock::new(|| (0..mall::MAX_LINES).map(|at| format!("line_{at}")).collect());
     let order = order(form).await?;
-    let kept = order.lines.iter().filter(|line| line.kept() > 0);
-    let lines = Field::new("textarea", "goods", "Goods")
-        .value(String::from_iter(kept.map(|line| format!("{} = {}\n", line.sku, line.kept()))))
-        .hint("One SKU and its quantity per line. Remove what you keep.");
-    let [lines, reason] =
-        form.ask("Return goods", "The shop refunds them when they arrive.", [lines, reason().optional()])?;
-    update(form, &order, mall::Step::Return { lines: goods(lines.text())?, reason: reason.text().into() })
+    let products = products(form.visit, &order.lines).await?;
+    let mut choices = Vec::new();
+    for ((line, (name, _)), field) in
+        order.lines.iter().zip(products).zip(&*NAMES).filter(|((line, _), _)| line.kept() > 0)
+    {
+        let option = |units| (format!("{} = {units}", line.sku), tr!("Return {} × {}", units, name));
+        let options = (1..line.kept().min(LISTED)).chain([line.kept()]).map(option);
+        choices.push(form.field(Field::select(
+            field,
+            "Item",
+            [(String::new(), tr!("Keep {}", name))].into_iter().chain(options),
+        )));
+    }
+    let kind = if order.lines.iter().any(|line| line.kept() > LISTED) { "textarea" } else { "hidden" };
+    let other =
+        Field::new(kind, "goods", "Other quantities").optional().hint("One per line, as SKU = QUANTITY.");
+    let [other, reason] =
+        form.ask("Return goods", "The shop refunds them when they arrive.", [other, reason().optional()])?;
+    let lines =
+        goods(&Vec::from_iter(choices.iter().chain([&other]).map(|choice| choice.text())).join("\n"))?;
+    update(form, &order, mall::Step::Return { lines, reason: reason.text().into() })
 }
 
 pub(super) async fn release_payment(form: &mut Dialog<'_>) -> Step {
@@ -173,8 +211,12 @@ pub(super) async fn rule_on_order(form: &mut Dialog<'_>) -> Step {
 
 pub(super) async fn rate_product(form: &mut Dialog<'_>) -> Step {
     let order = order(form).await?;
-    let unrated = order.lines.iter().filter(|line| line.stars.is_none());
-    let options = unrated.map(|line| (&line.sku, format!("{}, {}", line.sku, point(line.price))));
+    let unrated = order
+        .lines
+        .iter()
+        .zip(products(form.visit, &order.lines).await?)
+        .filter(|(line, _)| line.stars.is_none());
+    let options = unrated.map(|(line, (name, _))| (&line.sku, format!("{name}, {}", point(line.price))));
     let sku = Field::select("sku", "Product", options);
     let stars = Field::select("stars", "Stars", (1..=5).rev().map(|stars| (stars, stars)));
     let [sku, stars] = form.ask("Rate a product", "Each product of an order is rated once.", [sku, stars])?;
@@ -248,23 +290,26 @@ pub(super) async fn list_product(form: &mut Dialog<'_>) -> Step {
         form.ask("List or change a product", "An empty field changes nothing.", fields.map(Field::optional))?;
     let file =
         as_file(&Vec::from_iter([sku].iter().chain(&columns).map(|input| (input.name, input.text()))))?;
-    let mark = Some(DecimalMark::Point);
+    let mut options = FileOptions::default();
+    options.decimal = Some(DecimalMark::Point);
     let (import, summary, facts) =
-        Import::prepare(form.visit, &merchant, file, Default::default(), mark, bucket.optional()?).await?;
+        Import::prepare(form.visit, &merchant, file, Default::default(), options, bucket.optional()?).await?;
     Ok(Intent::Import(Review { summary, facts, plan: Plan::Catalogue(import.into()) }))
 }
 
 pub(super) async fn upload_catalogue(form: &mut Dialog<'_>) -> Step {
     let merchant = form.hidden("merchant")?;
-    let about = "A CSV file with the columns sku, name, price and stock, and one row per variant. Products that it \
+    let about = "A CSV or xlsx file with the columns sku, name, price and stock, and one row per variant. Products that it \
                  does not name stay listed.";
     let columns = text("columns", "Other column names").optional().hint("Such as sku=stock_code,name=title");
-    let fields = [file("Catalogue"), columns, decimal_mark(), bucket()];
-    let [catalogue, columns, mark, bucket] = form.ask("Upload a catalogue", about, fields)?;
+    let [mark, encoding, sheet] = file_format();
+    let fields = [file("Catalogue"), columns, bucket(), mark, encoding, sheet];
+    let [catalogue, columns, bucket, format @ ..] = form.ask("Upload a catalogue", about, fields)?;
     let columns = columns.optional()?.unwrap_or_default();
-    let mark = mark.optional()?;
+    let options = file_options(format)?;
     let (import, summary, facts) =
-        Import::prepare(form.visit, &merchant, catalogue.file(), columns, mark, bucket.optional()?).await?;
+        Import::prepare(form.visit, &merchant, catalogue.file(), columns, options, bucket.optional()?)
+            .await?;
     Ok(Intent::Import(Review { summary, facts, plan: Plan::Catalogue(import.into()) }))
 }
 

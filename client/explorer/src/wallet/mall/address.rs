@@ -4,6 +4,7 @@ use wmall_chain_api::AddressSecret;
 use wmall_pages::{Block, Document, Form};
 
 use crate::error::{Result, invalid};
+use crate::language::tr;
 use crate::pages::mall::frame::start;
 use crate::pages::mall::orders::find;
 use crate::site::Visit;
@@ -30,14 +31,13 @@ pub(crate) async fn page(
         }
         store.delete_address(&order.buyer, delivery).await.map(|_| gone())?
     } else if visit.viewer.accounts.contains(&order.merchant) {
-        store
-            .address_with(&order, secrets)
-            .await?
-            .map_or_else(gone, |text| text.lines().map(Block::text).chain(form).collect())
+        store.address_with(&order, secrets).await?.map_or_else(gone, |text| {
+            text.lines().map(crate::language::verbatim).map(Block::Text).chain(form).collect()
+        })
     } else {
         let about = "Only the shop can read the address. Either of you can delete it once the order is shipped or finished.";
         [Block::text(about)].into_iter().chain(form).collect()
     };
     blocks.push(Block::Links(vec![("back_to_order", format!("/orders/{id}"))]));
-    Ok(start(visit, format!("Address of order {id}")).section("", blocks))
+    Ok(start(visit, tr!("Address of order {}", id)).section("", blocks))
 }

@@ -13,6 +13,7 @@ use wmall_runtime::OutFile;
 use wmall_runtime::clock::now_ms;
 
 use crate::error::{PageError, Result, unavailable};
+use crate::language::tr;
 
 /// One variant in the cart.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -79,7 +80,7 @@ pub(crate) struct Carts {
 
 fn failed(file: &Path, why: io::Error) -> PageError {
     let hint = "Free some space, or correct the file's permissions. Deleting the file empties the cart.";
-    unavailable("local", format!("cannot use {}: {why}", file.display())).hint(hint)
+    unavailable("local", tr!("cannot use {}: {}", file.display(), why)).hint(hint)
 }
 
 impl Carts {

@@ -10,6 +10,7 @@ use super::cart::{Cart, Carts, Line};
 use crate::cells::{self, badge, count, point, words};
 use crate::error::{Result, invalid, not_found};
 use crate::http::{Params, Reply};
+use crate::language::{tr, verbatim};
 use crate::pages::mall::frame::{product, start};
 use crate::pages::mall::storefront::{cards, offer};
 use crate::sign_in::secret;
@@ -27,7 +28,7 @@ async fn of_shop(visit: &Visit<'_>, merchant: AccountId, lines: &[Line]) -> Resu
         let stock = match variant {
             None => badge("no longer sold", "danger"),
             Some(one) if one.available < line.quantity.into() => {
-                badge(&format!("only {} left", one.available), "danger")
+                badge(&tr!("only {} left", one.available), "danger")
             }
             Some(_) => badge("in stock", "stable"),
         };
@@ -60,7 +61,7 @@ pub(crate) async fn page(visit: &Visit<'_>, carts: &Carts, account: &AccountId) 
     }
     for merchant in BTreeSet::from_iter(lines.iter().map(|line| line.merchant)) {
         let own = Vec::from_iter(lines.iter().filter(|line| line.merchant == merchant).cloned());
-        page = page.section(&visit.names.who(&merchant), of_shop(visit, merchant, &own).await?);
+        page = page.section(&verbatim(&visit.names.who(&merchant)), of_shop(visit, merchant, &own).await?);
     }
     let line = Field::select(
         "line",
@@ -74,7 +75,7 @@ pub(crate) async fn page(visit: &Visit<'_>, carts: &Carts, account: &AccountId) 
     let wish = Field::select(
         "product",
         "Product",
-        offers.iter().map(|offer| (offer.product.id, &offer.product.details.name)),
+        offers.iter().map(|offer| (offer.product.id, verbatim(&offer.product.details.name))),
     );
     let remove = (!offers.is_empty())
         .then(|| Block::Form(Form::post("/cart/unwish", [wish], "Remove from wish list")));
@@ -111,7 +112,7 @@ fn add(cart: &mut Cart, new: Line) -> Result<()> {
             (line.quantity, line.referrer) =
                 (line.quantity.saturating_add(new.quantity), new.referrer.or(line.referrer))
         }
-        None if is_full => return Err(invalid(format!("the cart has {MAX_LINES} lines already"))),
+        None if is_full => return Err(invalid(tr!("the cart has {} lines already", MAX_LINES))),
         None => cart.lines.push(new),
     }
     Ok(())

@@ -5,10 +5,11 @@ use wmall_chain_api::KeyFile;
 use wmall_ledger::AccountId;
 use wmall_pages::Cell;
 use wmall_proto::BucketName;
-use wmall_till::{Catalogue, CatalogueColumns, DecimalMark, Updated, spreadsheet};
+use wmall_till::{BadRows, Catalogue, CatalogueColumns, FileOptions, Findings, Updated, spreadsheet};
 
 use crate::cells::{self, count};
 use crate::error::{Result, invalid, invalid_file, mistyped, unavailable};
+use crate::language::tr;
 use crate::site::{Site, Visit};
 
 type Facts = Vec<(&'static str, Cell)>;
@@ -18,6 +19,34 @@ pub(crate) struct Import {
     catalogue: Catalogue,
     merchant: AccountId,
     bucket: Option<BucketName>,
+}
+
+/// Fails with the first hundred bad rows, if there are any.
+pub(crate) fn check_rows(bad: &BadRows) -> Result<()> {
+    bad.check().map_err(invalid_file).map_err(|mut error| {
+        error
+            .reason
+            .extend(bad.rows.iter().skip(1).take(99).map(|row| tr!("; line {}: {}", row.line, row.reason)));
+        if bad.count > 1 {
+            error.reason = tr!("{} bad rows: {}", bad.count, error.reason);
+        }
+        error
+    })
+}
+
+/// Returns what a review shows of how a file was read.
+pub(crate) fn findings(found: &Findings, ignored: &[String]) -> Result<Facts> {
+    check_rows(&found.bad_rows)?;
+    let lists = [
+        ("ignored_columns", ignored.join(", ")),
+        ("first_rows", found.preview.join("; ")),
+        ("warnings", found.warnings.join("; ")),
+    ];
+    Ok(lists
+        .into_iter()
+        .filter(|(_, text)| !text.is_empty())
+        .map(|(name, text)| (name, cells::words(text)))
+        .collect())
 }
 
 /// Writes the fields of one product as a catalogue file, so that the importer's rules apply to the form too.
@@ -37,21 +66,23 @@ impl Import {
         merchant: &AccountId,
         file: Bytes,
         columns: CatalogueColumns,
-        mark: Option<DecimalMark>,
+        options: FileOptions,
         bucket: Option<BucketName>,
     ) -> Result<(Self, String, Facts)> {
         let merchant = visit.site.chain.shop(merchant).await.map_err(mistyped)?.merchant;
-        let read = tokio::task::spawn_blocking(move || Catalogue::read(&file[..], &columns, mark, None));
+        let read =
+            tokio::task::spawn_blocking(move || Catalogue::inspect(&file[..], &columns, &options, None));
         let catalogue = read.await.map_err(|why| unavailable("internal", why))?.map_err(invalid_file)?;
+        let found = findings(&catalogue.findings, &catalogue.totals.ignored_columns)?;
         catalogue.check(&visit.site.chain.catalogue(merchant).await?).map_err(invalid_file)?;
         if catalogue.needs_store && visit.site.required_store().map(|_| bucket.is_none())? {
             return Err(invalid("name a bucket for the descriptions"));
         }
         let totals = &catalogue.totals;
-        let summary = format!(
+        let summary = tr!(
             "List or update {} {} of {}",
             totals.variants,
-            if totals.variants == 1 { "variant" } else { "variants" },
+            if totals.variants == 1 { tr!("variant") } else { tr!("variants") },
             visit.names.who(&merchant)
         );
         let fees = visit.site.chain.parameters().await?.fees;
@@ -63,12 +94,9 @@ impl Import {
         let mut facts = vec![
             ("units_on_hand", count(totals.stock)),
             ("their_value", cells::point(totals.stock_value)),
-            ("fee", Cell::text(fee)),
+            ("fee", Cell::text(crate::language::word(&fee))),
         ];
-        facts.extend(
-            (!totals.ignored_columns.is_empty())
-                .then(|| ("ignored_columns", cells::words(totals.ignored_columns.join(", ")))),
-        );
+        facts.extend(found);
         Ok((Self { catalogue, merchant, bucket }, summary, facts))
     }
 

@@ -36,7 +36,19 @@ pub(crate) fn spend(context: &mut Context<'_, '_>, merchant: &AccountId, units: 
     if context.sender == *merchant || units == 0 {
         return Ok(());
     }
-    call(context, MEMBERS_MODULE, &(merchant, units))
+    call(context, MEMBERS_MODULE, &Request::Spend { merchant: *merchant, units })
+}
+
+/// Refills the sender's allowance. The caller must bound how often that happens.
+pub(crate) fn refill(context: &mut Context<'_, '_>) -> Outcome {
+    call(context, MEMBERS_MODULE, &Request::Refill)
+}
+
+/// A request of another module.
+#[derive(Encode, Decode)]
+pub(super) enum Request {
+    Spend { merchant: AccountId, units: u64 },
+    Refill,
 }
 
 fn grant_permit(context: &mut Context<'_, '_>, account: &AccountId) -> Outcome {

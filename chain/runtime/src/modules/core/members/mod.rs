@@ -12,8 +12,8 @@ use wmall_ledger::council;
 pub use self::action::Act;
 use self::action::{Event, NAME};
 pub(crate) use self::error::Error;
-pub(crate) use self::execute::{active, authorize, inactive, is_frozen, is_suspended, member, spend};
-use self::execute::{admit, delegate, dismiss, set_status};
+use self::execute::{Request, admit, delegate, dismiss, set_status};
+pub(crate) use self::execute::{active, authorize, inactive, is_frozen, is_suspended, member, refill, spend};
 use self::query::Query;
 pub use self::query::{Offices, offices};
 use self::state::STAFF;
@@ -63,7 +63,14 @@ impl Module for Members {
         if ![POINTS_MODULE, SETTLEMENT_MODULE, MALL_MODULE].contains(&caller) {
             return Err(Fault::Forbidden.into());
         }
-        let (merchant, units) = decoded(request)?;
+        let (merchant, units) = match decoded(request)? {
+            Request::Spend { merchant, units } => (merchant, units),
+            Request::Refill => {
+                let sender = context.sender;
+                context.grant_allowance(&sender, context.parameter(&wmall_ledger::ALLOWANCE))?;
+                return Ok(());
+            }
+        };
         let merchant = member(context, &merchant)?;
         let mut staff = merchant.staff(context, &context.sender).ok_or(Error::NoRight)?;
         if !count_today(&mut staff.day, &mut staff.used, context.time.0, units, staff.daily_limit) {

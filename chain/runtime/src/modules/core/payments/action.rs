@@ -79,6 +79,11 @@ impl Act {
     pub fn content(&self) -> [u8; 32] {
         content_of(self)
     }
+
+    /// Decodes a body if it is an action of this module.
+    pub fn of(body: &Body) -> Option<Self> {
+        act_in(PAYMENTS_MODULE, body)
+    }
 }
 
 /// Returns the hash of what a reference stands for.

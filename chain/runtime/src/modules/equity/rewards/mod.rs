@@ -84,7 +84,7 @@ impl Module for Rewards {
                 Ok(())
             }
             (
-                EXCHANGE_MODULE | RESERVE_MODULE | SETTLEMENT_MODULE | MALL_MODULE,
+                EXCHANGE_MODULE | RESERVE_MODULE | SETTLEMENT_MODULE | MALL_MODULE | BILLS_MODULE,
                 Request::CountFees { merchant, units },
             ) => count_fees(context, &merchant, units),
             _ => Err(Fault::Forbidden.into()),

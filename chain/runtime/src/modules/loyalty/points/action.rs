@@ -46,12 +46,26 @@ pub enum Act {
         fingerprint: [u8; 32],
         moves: Vec<(MemberId, MemberId)>,
     },
+    /// A customer takes over the sale that awarded `units` to a voucher: an account whose key is printed on a receipt.
+    /// That key signs too.
+    Claim {
+        merchant: AccountId,
+        sale: String,
+        voucher: AccountId,
+        #[serde(with = "Decimal")]
+        units: u64,
+    },
 }
 
 impl Act {
     /// Encodes the action as a transaction body.
     pub fn body(&self) -> Body {
         body(POINTS_MODULE, self)
+    }
+
+    /// Decodes a body if it is an action of this module.
+    pub fn of(body: &Body) -> Option<Self> {
+        act_in(POINTS_MODULE, body)
     }
 }
 
@@ -105,6 +119,9 @@ impl Action for Act {
                 say!("[Return|Returned] {amount} to a member number", amount = points_of(merchant, units))
                     .reference(reference)
             }
+            Self::Claim { merchant, sale, .. } => {
+                say!("[Collect|Collected] the points of receipt {sale} of {merchant}", sale, merchant)
+            }
             Self::SetPending { seconds } => {
                 say!("[Keep|Kept] new awards pending for {seconds} seconds", seconds)
             }
@@ -124,7 +141,9 @@ impl Action for Act {
                 };
                 entries.into_iter().filter_map(wallet).chain([merchant]).collect()
             }
-            Self::OfferLink { merchant, account, .. } => vec![merchant, account],
+            Self::OfferLink { merchant, account, .. } | Self::Claim { merchant, voucher: account, .. } => {
+                vec![merchant, account]
+            }
             Self::Redeem { merchant, .. } | Self::AcceptLink { merchant } | Self::Return { merchant, .. } => {
                 vec![merchant]
             }
@@ -141,8 +160,12 @@ impl Action for Act {
         Some(Visibility { audience: Audience::Account(*merchant), is_batch: entries.len() > 1 })
     }
 
+    fn cosigner(&self) -> Option<AccountId> {
+        if let Self::Claim { voucher, .. } = self { Some(*voucher) } else { None }
+    }
+
     fn since(&self) -> u16 {
-        if matches!(self, Self::SetPending { .. } | Self::Rekey { .. }) { 4 } else { 0 }
+        if matches!(self, Self::SetPending { .. } | Self::Rekey { .. } | Self::Claim { .. }) { 4 } else { 0 }
     }
 
     fn is_exit(&self) -> bool {

@@ -26,4 +26,7 @@ errors! {
     NoLink = 906, "no_link",
         "the merchant has not offered or linked a member number to this account",
         "ask the merchant to offer the link first";
+    AlreadyClaimed = 907, "already_claimed",
+        "another wallet has collected the points of this receipt, or the sale was refunded",
+        "ask the shop about the receipt";
 }

@@ -47,10 +47,21 @@ pub(super) fn create(
     Ok(())
 }
 
-pub(super) fn redeem(context: &mut Context<'_, '_>, merchant: &AccountId, units: u64) -> Outcome {
+pub(super) fn burn_redeemed(context: &mut Context<'_, '_>, merchant: &AccountId, units: u64) -> Outcome {
     let holder = context.sender;
     context.burn(&holder, program(context, merchant)?.asset, units)?;
     Totals::update(context, merchant, |totals| totals.redeemed = totals.redeemed.wrapping_add(units));
+    Ok(())
+}
+
+pub(super) fn redeem(context: &mut Context<'_, '_>, merchant: &AccountId, units: u64) -> Outcome {
+    burn_redeemed(context, merchant, units)?;
+    crate::settlement::release_cover(context, merchant, units)
+}
+
+/// Redeems the sender's points. Only the module `bills` may call this.
+pub(crate) fn redeem_for_bill(context: &mut Context<'_, '_>, merchant: &AccountId, units: u64) -> Outcome {
+    call(context, POINTS_MODULE, &(merchant, units))?;
     crate::settlement::release_cover(context, merchant, units)
 }
 

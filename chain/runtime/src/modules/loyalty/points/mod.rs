@@ -8,12 +8,13 @@ mod links;
 mod pending;
 mod query;
 mod state;
+mod vouchers;
 
 pub use self::action::Act;
 pub use self::entries::MAX_ENTRIES;
 use self::error::Error;
 use self::execute::create;
-pub(crate) use self::execute::{award_purchase, issue_bought};
+pub(crate) use self::execute::{award_purchase, issue_bought, redeem_for_bill};
 use self::query::Query;
 pub(crate) use self::state::program;
 pub use self::state::{
@@ -52,6 +53,9 @@ impl Module for Points {
                 require(context, !reference.is_empty(), REFERENCE_RULE)?;
                 once(context, reference, &act.body(), |context| execute::redeem(context, &merchant, units))
             }
+            Act::Claim { merchant, sale, voucher, units } => {
+                vouchers::claim(context, &(merchant, sale), voucher, units)
+            }
             Act::SetPending { seconds } => execute::set_pending(context, seconds),
             Act::Rekey { fingerprint, moves } => execute::rekey(context, fingerprint, moves),
             Act::OfferLink { merchant, member, account } => links::offer(context, &merchant, member, account),
@@ -62,13 +66,17 @@ impl Module for Points {
         }
     }
 
-    /// Serves [`issue_bought`] and [`award_purchase`].
+    /// Serves [`issue_bought`], [`award_purchase`] and [`redeem_for_bill`].
     fn serve(caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
         match caller {
             EXCHANGE_MODULE => {
                 let (merchant, units) = decoded(request)?;
                 let buyer = context.sender;
                 entries::issue(context, &buyer, program(context, &merchant)?.asset, units)
+            }
+            BILLS_MODULE => {
+                let (merchant, units) = decoded(request)?;
+                execute::burn_redeemed(context, &merchant, units)
             }
             MALL_MODULE => {
                 let (merchant, buyer, units) = decoded(request)?;

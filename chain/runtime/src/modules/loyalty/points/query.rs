@@ -1,6 +1,9 @@
 //! Queries of the points module.
 
-use super::state::{CARDS, Card, Customer, ENTRIES, MERCHANTS, PENDING_UNITS, PROGRAMS, Program, Recorded};
+use super::state::{
+    CARDS, Card, Customer, ENTRIES, LINKS, MERCHANTS, MOVED, MemberId, PENDING_UNITS, PROGRAMS, Program,
+    Recorded,
+};
 use crate::modules::prelude::*;
 
 #[derive(Deserialize, JsonSchema)]
@@ -17,6 +20,8 @@ pub(crate) enum Query {
     Entry { merchant: AccountId, reference: String },
     /// The units of an account's awards that are still pending.
     Pending { asset: AssetId, account: AccountId },
+    /// The member number that is linked to a wallet, under the current secret.
+    Link { merchant: AccountId, account: AccountId },
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -28,6 +33,7 @@ pub(crate) enum Response {
     Card(Card),
     Entry(Option<Recorded>),
     Pending(#[serde(with = "Decimal")] u64),
+    Link(Option<MemberId>),
 }
 
 impl ModuleQuery for Query {
@@ -38,6 +44,7 @@ impl ModuleQuery for Query {
             Self::Program(_) | Self::Programs { .. } => Audience::Everyone,
             Self::Card { customer: Customer::Account(account), .. }
             | Self::Pending { account, .. }
+            | Self::Link { merchant: account, .. }
             | Self::Entry { merchant: account, .. } => Audience::Account(account),
             Self::Card { .. } => Audience::Auditors,
         }
@@ -58,9 +65,21 @@ impl ModuleQuery for Query {
             Self::Card { asset, customer } => {
                 Response::Card(state.get(&CARDS, &customer.position(asset))?.unwrap_or_default())
             }
+            Self::Link { merchant, account } => Response::Link(link(state, &merchant, account)?),
             Self::Entry { merchant, reference } => {
                 Response::Entry(state.get(&ENTRIES, &(merchant, reference))?)
             }
         })
     }
+}
+
+fn link(state: Reader<'_>, merchant: &AccountId, account: AccountId) -> Read<Option<MemberId>> {
+    let Some(Program { asset, .. }) = state.get(&PROGRAMS, merchant)? else { return Ok(None) };
+    let Some(mut member) = state.get(&LINKS, &(asset, account))? else { return Ok(None) };
+    for _ in 0..PAGE {
+        let Some(next) = state.get(&MOVED, &(asset, member))? else { break };
+        member = next;
+    }
+    let card = state.get(&CARDS, &Customer::Member(member).position(asset))?;
+    Ok(card.filter(|card| card.account == Some(account)).map(|_| member))
 }

@@ -34,7 +34,7 @@ use crate::payments::once;
 use crate::point::POINT;
 
 /// The modules that may post lines.
-const POSTERS: &[u16] = &[EXCHANGE_MODULE, RESERVE_MODULE, MALL_MODULE];
+const POSTERS: &[u16] = &[EXCHANGE_MODULE, RESERVE_MODULE, MALL_MODULE, BILLS_MODULE];
 
 pub(crate) struct Settlement;
 
@@ -97,8 +97,15 @@ impl Module for Settlement {
                 return Ok(());
             }
             Request::Spent { merchant, from, to, points }
-                if [ASSETS_MODULE, MARKET_MODULE, PAYMENTS_MODULE, POINTS_MODULE, RESERVE_MODULE]
-                    .contains(&caller) =>
+                if [
+                    ASSETS_MODULE,
+                    MARKET_MODULE,
+                    PAYMENTS_MODULE,
+                    POINTS_MODULE,
+                    RESERVE_MODULE,
+                    BILLS_MODULE,
+                ]
+                .contains(&caller) =>
             {
                 return liability::pass_on(context, &merchant, from, to, points).map(drop);
             }

@@ -6,6 +6,7 @@ mod every_action;
 mod governance;
 mod keys;
 mod orders;
+mod tills;
 
 use super::mall::*;
 use super::*;

@@ -137,6 +137,40 @@ fn search_matches_a_plain_filter_and_follows_ratings() {
 }
 
 #[test]
+fn chinese_words_are_found_and_auctioned_without_an_index_in_the_state() {
+    let mut chain = Chain::with_shops();
+    let long = "明前特级正宗杭州西湖龙井浓香型高山春季手工炒制罐装送长辈礼盒绿茶";
+    chain.ok(
+        TEA,
+        list(TEA, vec![named("table", "绿色茶几", "家具"), named("cable", "ＵＳＢ线 ŁÓDŹ", "家具")]),
+    );
+    chain.ok(
+        TEA,
+        list(TEA, (0..64).map(|number| named(&format!("p{number}"), &long[..69], "礼品")).collect()),
+    );
+    let mut chain = chain.upgraded();
+    chain.ok(TEA, list(TEA, vec![named("green", long, "饮料")]));
+    for (text, code) in [
+        ("绿茶", "green"),
+        ("龙井绿茶", "green"),
+        ("龙井茶", "green"),
+        ("几", "table"),
+        ("usb łódź", "cable"),
+        ("Ｕsb线", "cable"),
+    ] {
+        assert_eq!(chain.find_text(text), [code], "{text}");
+    }
+    let on = |keyword: &str| bid(TEA, &Target::Keyword(keyword.into()), "mug", ONE_WMALL);
+    assert_eq!(chain.code(TEA, on("绿 茶")), Code::OutOfBounds as u16);
+    chain.ok(TEA, on("绿茶"));
+    chain.pass(7 * DAY);
+    assert_eq!(chain.find_text("龙井绿茶"), ["mug*", "green"]);
+    assert_eq!(chain.find_text("茶几"), ["table"]);
+    let index = wmall_ledger::Table::<Position, ()>::new(17, "index");
+    assert!(!chain.state.keys().any(|key| index.contains(key)));
+}
+
+#[test]
 fn winners_pay_the_next_bid_and_rank_by_bid_and_rating() {
     for is_income in [false, true] {
         let mut chain = Chain::with_shops();

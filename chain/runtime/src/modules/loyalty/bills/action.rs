@@ -1,0 +1,67 @@
+//! Actions of the bills module, and their descriptions.
+
+use super::state::{Bill, Payment};
+use crate::mall::Conversion;
+use crate::modules::prelude::*;
+use crate::point::in_point;
+
+/// An action of the bills module.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(rename = "BillsAction")]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "the variants' descriptions cover their fields")]
+pub enum Act {
+    /// Sells up to 8 kinds of points, and pays a bill. It fails after `until_ms`, when the till no longer waits.
+    Pay { bill: Bill, convert: Vec<Conversion>, until_ms: u64 },
+}
+
+impl Act {
+    /// Encodes the action as a transaction body.
+    pub fn body(&self) -> Body {
+        body(BILLS_MODULE, self)
+    }
+
+    /// Decodes a body if it is an action of this module.
+    pub fn of(body: &Body) -> Option<Self> {
+        act_in(BILLS_MODULE, body)
+    }
+}
+
+/// An event of the bills module.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(rename = "BillsEvent")]
+#[non_exhaustive]
+pub enum Event {
+    /// The sender had already paid the bill, so nothing changed.
+    Repeated(Payment),
+}
+
+impl Action for Act {
+    fn describe(&self, _: Option<&Receipt>) -> Description {
+        let Self::Pay { bill: Bill { merchant, reference, units, in_points }, convert, .. } = self;
+        let amount = if *in_points { points_of(merchant, units) } else { in_point(units) };
+        let points = Part::list(convert.iter().map(|sale| points_of(&sale.merchant, &sale.units)));
+        match convert.is_empty() {
+            true => say!("[Pay|Paid] {amount} at {merchant}", amount, merchant),
+            false => say!("[Pay|Paid] {amount} at {merchant}, converting {points}", amount, merchant, points),
+        }
+        .reference(reference)
+    }
+
+    fn named(self) -> Vec<AccountId> {
+        let Self::Pay { bill, .. } = self;
+        vec![bill.merchant]
+    }
+
+    /// The action does not name its assets, so this counts it for any.
+    fn outgoing(&self, _: AssetId) -> u64 {
+        let Self::Pay { bill, convert, .. } = self;
+        convert.iter().map(|sale| sale.units).fold(bill.units, u64::max)
+    }
+
+    fn is_exit(&self) -> bool {
+        true
+    }
+}

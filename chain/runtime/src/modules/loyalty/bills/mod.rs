@@ -1,0 +1,73 @@
+//! The bills module: a customer pays a till's bill once, with any mix of points. An unpaid bill is not on the ledger.
+
+mod action;
+mod error;
+mod query;
+mod state;
+
+pub use self::action::{Act, Event};
+use self::error::Error;
+pub use self::state::{Bill, PAYMENTS, Payment};
+use crate::modules::prelude::*;
+use crate::payments::{MAX_REFERENCE, REFERENCE_RULE};
+use crate::{mall, members, point, points};
+
+pub(crate) struct Bills;
+
+impl Module for Bills {
+    const NUMBER: u16 = BILLS_MODULE;
+    const NAME: &'static str = "bills";
+    const SINCE: u16 = 4;
+    const ERRORS: &'static [ResultCode] = Error::ALL;
+
+    type Act = Act;
+    type Due = NoDue;
+    type Event = Event;
+    type Query = query::Query;
+    type Section = NoSection;
+
+    fn run(Act::Pay { bill, convert, until_ms }: Act, context: &mut Context<'_, '_>) -> Outcome {
+        let payer = context.sender;
+        let Bill { merchant, units, .. } = bill;
+        if let Some(first) = context.get(&PAYMENTS, &bill) {
+            ensure(first.payer == payer, Error::BillPaid)?;
+            emit(context, Self::NAME, &Event::Repeated(first));
+            return Ok(());
+        }
+        ensure(context.time.0 <= until_ms, Error::BillExpired)?;
+        require(context, is_text(&bill.reference, MAX_REFERENCE), REFERENCE_RULE)?;
+        require(context, units > 0, AMOUNT_RULE)?;
+        require(context, payer != merchant, "a merchant cannot pay its own bill")?;
+        let max = if bill.in_points { 0 } else { mall::MAX_CONVERSIONS };
+        require(
+            context,
+            convert.len() <= max,
+            "a payment converts at most 8 kinds of points, and a redemption none",
+        )?;
+        if bill.in_points {
+            points::redeem_for_bill(context, &merchant, units)?;
+        } else {
+            members::active(context, &merchant, members::Role::Merchant)?;
+            mall::sell_all(context, convert)?;
+            pay(context, &payer, &merchant, point::point(context)?, units)?;
+        }
+        let payment = Payment { merchant, payer, transaction: context.id, at_ms: context.time.0 };
+        context.put(&PAYMENTS, &bill, &payment);
+        Ok(())
+    }
+
+    /// Only auditors get a proof of absence, because it can contain another bill's payment.
+    fn readers(key: &Key, state: Reader<'_>) -> Read<Vec<Audience>> {
+        let value = if PAYMENTS.contains(key) { state.0.get(key)? } else { None };
+        let payment = value.and_then(|value| decode::<Payment>(&value).ok());
+        Ok(payment.iter().flat_map(|paid| [paid.merchant, paid.payer].map(Audience::Account)).collect())
+    }
+
+    fn first_use(receipt: &Receipt) -> Option<TransactionId> {
+        events_in(BILLS_MODULE, receipt).next().map(|Event::Repeated(first)| first.transaction)
+    }
+
+    fn describe_event(_: Event) -> Option<Message> {
+        Some(message!("The reference was used before, so nothing changed"))
+    }
+}

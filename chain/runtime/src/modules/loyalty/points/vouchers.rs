@@ -1,0 +1,60 @@
+//! Moves a sale from a voucher to the wallet that has scanned it, so that a later refund reaches that wallet.
+
+use super::error::Error;
+use super::pending::{self, Sale};
+use super::state::{
+    Card, Change, Customer, ENTRIES, Event, NAME, PENDING, PROGRAMS, Recorded, Totals, program,
+};
+use crate::members;
+use crate::modules::prelude::*;
+use crate::payments::content_of;
+
+pub(super) fn claim(context: &mut Context<'_, '_>, sale: &Sale, voucher: AccountId, awarded: u64) -> Outcome {
+    let wallet = context.sender;
+    require(
+        context,
+        wallet != voucher && context.is_signed_by(&voucher),
+        "a voucher's key must sign its claim",
+    )?;
+    let [from, to] = [voucher, wallet].map(Customer::Account);
+    // The content names the first customer, so a sale moves only once.
+    let content = content_of(&Change::Award { customer: from, units: awarded });
+    let recorded =
+        context.get(&ENTRIES, sale).filter(|first| first.content == content).ok_or(Error::UnknownSale)?;
+    if recorded.customer == to {
+        emit(context, NAME, &Event::Repeated { transaction: recorded.transaction, height: recorded.height });
+        return Ok(());
+    }
+    let units = recorded
+        .reversible
+        .filter(|left| *left > 0 && recorded.customer == from)
+        .ok_or(Error::AlreadyClaimed)?;
+    members::member(context, &sale.0)?.check_not_suspended()?;
+    let mut program = program(context, &sale.0)?;
+    let asset = program.asset;
+    let is_pending = context.get(&PENDING, sale).is_some();
+    if is_pending {
+        pending::count(context, &program, from, |before| before.saturating_sub(units));
+        pending::count(context, &program, to, |before| before.saturating_add(units));
+    } else {
+        context.transfer((&voucher, &wallet), asset, units)?;
+        crate::settlement::move_cover(context, asset, voucher, Some(wallet), units)?;
+    }
+    let debt = Card::update(context, &mut program, &to, |context, card| {
+        let repaid = card.debt.min(units);
+        if repaid > 0 && !is_pending {
+            context.burn(&wallet, asset, repaid)?;
+            card.debt = card.debt.saturating_sub(repaid);
+            Totals::update(context, &sale.0, |totals| totals.reversed = totals.reversed.wrapping_add(repaid));
+            crate::settlement::trim_cover(context, sale.0, wallet, repaid, |context| {
+                let on_card = super::links::on_other_card(context, asset, wallet, to);
+                context.holding(&wallet, asset).balance.saturating_add(on_card)
+            })?;
+        }
+        Ok(card.debt)
+    })?;
+    context.put(&PROGRAMS, &sale.0, &program);
+    context.put(&ENTRIES, sale, &Recorded { customer: to, ..recorded });
+    emit(context, NAME, &Event::Recorded { asset, customer: to, units, debt });
+    members::refill(context)
+}

@@ -1,0 +1,124 @@
+//! Decides which products a search matches. None of this is part of the state, so a release can change it.
+//!
+//! Chinese and Japanese have no spaces, so their terms are single characters and pairs of neighbours. A search needs all
+//! its characters, and one of any two pairs that overlap. 绿茶 therefore misses 绿色茶几, while 龙井茶 finds 龙井绿茶.
+
+use std::collections::BTreeSet;
+
+use unicode_normalization::UnicodeNormalization;
+
+use super::rules::MAX_CODE;
+use super::state::{PRODUCTS, Product};
+use super::words::{category_term, words};
+use crate::modules::prelude::*;
+
+/// Maximum length of a search in characters, and the number of its words or Chinese characters that count.
+pub(super) const MAX_TEXT: usize = 256;
+const MAX_WORDS: usize = 16;
+/// The term that every product has. No word has a section sign.
+const ANY: &str = "§";
+
+/// Terms of which a product must have at least one. A term has no ASCII characters but letters and digits.
+pub type Clause = Vec<String>;
+
+/// Finds products by their [terms](Product::search_terms).
+pub trait SearchIndex {
+    /// Returns the first `max` [ranks](Product::search_rank), from `from` on, of the products that meet all clauses.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`StateError`] if the index cannot be read.
+    fn find(&self, clauses: &[Clause], from: u64, max: usize) -> Result<Vec<u64>, StateError>;
+}
+
+/// Reads every product, for callers without an index.
+impl SearchIndex for Reader<'_> {
+    fn find(&self, clauses: &[Clause], from: u64, max: usize) -> Read<Vec<u64>> {
+        let matches = |product: &&Product| {
+            let terms = product.search_terms();
+            clauses.iter().all(|clause| clause.iter().any(|term| terms.contains(term)))
+        };
+        let ranks =
+            BTreeSet::from_iter(all(*self, &PRODUCTS)?.iter().filter(matches).map(Product::search_rank));
+        Ok(ranks.range(from..).take(max).copied().collect())
+    }
+}
+
+/// Splits a text into runs of words that nothing separates, with case and width folded.
+fn runs(text: &str) -> Vec<Vec<String>> {
+    let folded = String::from_iter(text.nfkc().flat_map(char::to_lowercase));
+    folded.split(super::words::splits).map(words).filter(|run| !run.is_empty()).collect()
+}
+
+fn searched_runs(text: &str) -> Vec<Vec<String>> {
+    let mut all = runs(&String::from_iter(text.chars().take(MAX_TEXT)));
+    let mut left = MAX_WORDS;
+    for run in &mut all {
+        run.truncate(left);
+        left = left.saturating_sub(run.len());
+    }
+    all
+}
+
+/// Returns the pairs of neighbours in each sequence of Chinese or Japanese characters.
+fn pairs(run: &[String]) -> impl Iterator<Item = Vec<String>> {
+    run.split(|word| !word.starts_with(|letter| ('\u{3040}'..='\u{9fff}').contains(&letter)))
+        .map(|characters| characters.windows(2).map(<[String]>::concat).collect())
+}
+
+fn filters(category: Option<u64>, merchant: Option<AccountId>) -> impl Iterator<Item = String> {
+    category
+        .map(|term| format!("§c{term}"))
+        .into_iter()
+        .chain(merchant.map(|merchant| format!("§s{merchant}")))
+}
+
+impl Product {
+    /// Returns the product's place in search results, lowest first. The lower 32 bits are its id.
+    pub fn search_rank(&self) -> u64 {
+        super::index::rank(self)
+    }
+
+    /// Returns the terms by which a search finds the product. A delisted product has none.
+    pub fn search_terms(&self) -> BTreeSet<String> {
+        let details = &self.details;
+        if self.skus.is_empty() {
+            return BTreeSet::new();
+        }
+        let mut terms = BTreeSet::from([ANY.into()]);
+        terms.extend(filters(Some(category_term(&details.category)), Some(self.merchant)));
+        let values = details.attributes.iter().map(|attribute| &attribute.value);
+        for run in [&details.name, &details.code, &details.category]
+            .into_iter()
+            .chain(values)
+            .flat_map(|text| runs(text))
+        {
+            terms.extend(pairs(&run).flatten());
+            terms.extend(run);
+        }
+        terms
+    }
+}
+
+pub(super) fn clauses(text: &str, category: Option<u64>, merchant: Option<AccountId>) -> Vec<Clause> {
+    let mut all = Vec::from_iter(filters(category, merchant).map(|term| vec![term]));
+    for run in searched_runs(text) {
+        for pairs in pairs(&run) {
+            all.extend(pairs.windows(pairs.len().clamp(1, 2)).map(<[String]>::to_vec));
+        }
+        all.extend(run.into_iter().map(|word| vec![word]));
+    }
+    if all.is_empty() { vec![vec![ANY.into()]] } else { all }
+}
+
+/// Returns the keywords that a search contains.
+pub(super) fn keywords(text: &str) -> BTreeSet<String> {
+    let mut all = BTreeSet::from_iter(
+        words(&String::from_iter(text.chars().take(MAX_TEXT))).into_iter().take(MAX_WORDS),
+    );
+    for run in searched_runs(text) {
+        all.extend((1..=run.len()).flat_map(|length| run.windows(length)).map(<[String]>::concat));
+    }
+    all.retain(|keyword| keyword.len() <= MAX_CODE);
+    all
+}

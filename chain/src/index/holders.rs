@@ -1,0 +1,29 @@
+//! Lists an asset's holders. The state is keyed by account, so the index supplies the accounts that have received the asset.
+
+use wmall_chain_api::{Hex, HolderView, HoldersView};
+use wmall_ledger::{AccountId, AssetId, Reader, StateError};
+
+use super::store::Index;
+use crate::storage::ledger::Ledger;
+
+const EXAMINED: usize = 1000;
+
+impl Index {
+    pub(crate) fn holders(
+        &self,
+        ledger: &Ledger,
+        asset: AssetId,
+        after: Option<Hex>,
+    ) -> Result<HoldersView, StateError> {
+        let mut accounts = self.recipients(asset, after.map(|id| AccountId(id.0)), EXAMINED)?;
+        let next = accounts.get(EXAMINED - 1).map(|last| (*last).into());
+        accounts.dedup_by_key(|account| account.prefix());
+        let state = ledger.state();
+        let mut holders = Vec::new();
+        for account in accounts {
+            let holding = Reader(&*state).holding(&account, asset)?.filter(|held| held.balance > 0);
+            holders.extend(holding.map(|held| HolderView { account: account.into(), balance: held.balance }));
+        }
+        Ok(HoldersView { holders, next })
+    }
+}

@@ -1,0 +1,171 @@
+//! The mall's search index: a table of SQLite's FTS5 whose row ids are the products' ranks.
+//!
+//! The first search of a process builds it from the state, and each later one first applies the products that have
+//! changed. Nothing is synced, because the file is never opened again.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use rusqlite::{Connection, params};
+use wmall_chain_runtime::mall::{Clause, PRODUCTS, Product, Results, Search, SearchIndex};
+use wmall_ledger::{Position, Reader, StateError};
+
+use crate::storage::ledger::Ledger;
+
+/// How long one search updates the index before it fails.
+const UPDATE_TIME: Duration = Duration::from_secs(3);
+/// Number of products that are read under one lock of the state.
+const STEP: usize = 512;
+const SCHEMA: &str = "PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF; PRAGMA locking_mode = EXCLUSIVE;
+    PRAGMA cache_size = -16000;
+    CREATE TABLE ranks (product INTEGER PRIMARY KEY, place INTEGER);
+    CREATE VIRTUAL TABLE products USING fts5(terms, content = '', contentless_delete = 1, detail = none, tokenize = ascii);";
+
+fn failed(error: impl std::fmt::Display) -> StateError {
+    StateError(format!("search index error: {error}"))
+}
+
+struct Database {
+    connection: Connection,
+    /// The first product that the build has not read yet.
+    unread: Option<u128>,
+    changed: BTreeSet<u32>,
+}
+
+impl Database {
+    fn create(path: &Path) -> Result<Self, StateError> {
+        std::fs::File::create(path).map_err(failed)?;
+        let connection = Connection::open(path).map_err(failed)?;
+        connection.execute_batch(SCHEMA).map_err(failed)?;
+        Ok(Self { connection, unread: Some(0), changed: BTreeSet::new() })
+    }
+
+    fn put(&self, products: &[Product]) -> rusqlite::Result<()> {
+        let batch = self.connection.unchecked_transaction()?;
+        let prepare = |statement| self.connection.prepare(statement);
+        let mut remove =
+            prepare("DELETE FROM products WHERE rowid = (SELECT place FROM ranks WHERE product = ?)")?;
+        let mut place = prepare("REPLACE INTO ranks VALUES (?, ?)")?;
+        let mut insert = prepare("INSERT INTO products (rowid, terms) VALUES (?, ?)")?;
+        for product in products {
+            remove.execute([product.id])?;
+            place.execute(params![product.id, product.search_rank() as i64])?;
+        }
+        // FTS5 starts a new segment whenever a row id is lower than the previous one.
+        let mut sorted = Vec::from_iter(products);
+        sorted.sort_by_key(|product| product.search_rank());
+        for product in sorted {
+            insert.execute(params![
+                product.search_rank() as i64,
+                Vec::from_iter(product.search_terms()).join(" ")
+            ])?;
+        }
+        batch.commit()
+    }
+
+    /// Returns the next products to index, or none once the index is current.
+    fn next_products(&mut self, state: Reader<'_>) -> Result<Vec<Product>, StateError> {
+        if let Some(from) = self.unread {
+            let page = state.scan(&PRODUCTS, from..=u32::MAX.into(), STEP)?;
+            self.unread = page.last().map(|(last, _)| last.0 + 1);
+            if !page.is_empty() {
+                return Ok(page.into_iter().map(|(_, product)| product).collect());
+            }
+        }
+        let ids = std::iter::from_fn(|| self.changed.pop_first()).take(STEP);
+        ids.filter_map(|id| state.get(&PRODUCTS, &Position(id.into())).transpose()).collect()
+    }
+}
+
+impl SearchIndex for Database {
+    fn find(&self, clauses: &[Clause], from: u64, max: usize) -> Result<Vec<u64>, StateError> {
+        let any = |clause: &Clause| format!("(\"{}\")", clause.join("\" OR \""));
+        let expression = Vec::from_iter(clauses.iter().map(any)).join(" AND ");
+        let select =
+            "SELECT rowid FROM products WHERE products MATCH ? AND rowid >= ? ORDER BY rowid LIMIT ?";
+        let mut select = self.connection.prepare(select).map_err(failed)?;
+        let from = i64::try_from(from).unwrap_or(i64::MAX);
+        let ranks =
+            select.query_map(params![expression, from, max as i64], |row| Ok(row.get::<_, i64>(0)? as u64));
+        ranks.and_then(Iterator::collect).map_err(failed)
+    }
+}
+
+pub(crate) struct ProductIndex {
+    path: PathBuf,
+    /// `None` before the first search, and after an error.
+    database: Option<Database>,
+}
+
+impl ProductIndex {
+    pub(crate) fn new(directory: &Path) -> Self {
+        Self { path: directory.join("search.sqlite"), database: None }
+    }
+
+    pub(crate) fn search(&mut self, ledger: &Ledger, search: &Search) -> Result<Results, StateError> {
+        let started = Instant::now();
+        let changed = ledger.state().take_changed_products();
+        let known = self.database.take().filter(|_| changed.is_some());
+        let mut database = known.map_or_else(|| Database::create(&self.path), Ok)?;
+        database.changed.extend(changed.unwrap_or_default());
+        let results = loop {
+            let products = database.next_products(Reader(&*ledger.state()))?;
+            if products.is_empty() {
+                break Ok(search.run(Reader(&*ledger.state()), &database)?);
+            }
+            database.put(&products).map_err(failed)?;
+            if started.elapsed() > UPDATE_TIME {
+                break Err(StateError("this validator is building its search index; try again".into()));
+            }
+        };
+        self.database = Some(database);
+        results
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use wmall_chain_runtime::mall::{Details, Ratings};
+
+    use super::*;
+
+    #[test]
+    fn a_changed_product_loses_its_old_terms_and_rank() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("index");
+        std::fs::write(&path, "damaged").unwrap();
+        let database = Database::create(&path).unwrap();
+        let product = |id, name: &str, stars| Product {
+            id,
+            merchant: wmall_ledger::AccountId([1; 32]),
+            details: Details {
+                code: "c".into(),
+                name: name.into(),
+                category: "c".into(),
+                attributes: vec![],
+                return_days: 0,
+                description: None,
+                images: vec![],
+            },
+            skus: vec!["s".into()],
+            ratings: Ratings { count: 1, stars },
+        };
+        let find = |terms: &str, from| {
+            let ranks =
+                database.find(&[terms.split(' ').map(Into::into).collect(), vec!["§".into()]], from, 9);
+            Vec::from_iter(ranks.unwrap().into_iter().map(|rank| rank as u32))
+        };
+        database
+            .put(&[product(1, "绿茶 \"OR\"", 3), product(2, "绿色茶几", 4), product(3, "绿茶", 5)])
+            .unwrap();
+        assert_eq!(
+            [find("绿茶", 0), find("or 茶几", 0), find("茶", u64::MAX)],
+            [vec![3, 1], vec![2, 1], vec![]]
+        );
+        database
+            .put(&[product(3, "红茶", 1), Product { skus: vec![], ..product(2, "绿色茶几", 4) }])
+            .unwrap();
+        assert_eq!([find("绿茶", 0), find("茶", 0)], [vec![1], vec![1, 3]]);
+    }
+}

@@ -1,0 +1,144 @@
+/** An unlocked key with its connection, and the names of shops and points. */
+
+import { randomBytes } from "@noble/hashes/utils.js";
+import { hex } from "@scure/base";
+import { showAccount } from "../src/addresses.js";
+import { Explorer, Key, parseAccount, type Client } from "../src/index.js";
+import { load, save } from "./storage.js";
+import { Notice, number, short, t } from "./words.js";
+
+export const SEND_TIMEOUT_MS = 20_000;
+
+/** A kind of points, or another asset. `name` is that of its shop, if it has one. */
+export interface Points {
+  asset: number;
+  name: string;
+  decimals: number;
+  merchant: string | null;
+  isMoney: boolean;
+}
+
+/** `worth` is in units of POINT, and has no proof. */
+export type Holding = Points & { units: bigint; worth: bigint };
+
+export function quantity({ name, decimals, merchant }: Points, units: bigint, withSign = false): string {
+  const amount = (withSign && units > 0n ? "+" : "") + number(units, decimals).replace("-", "−");
+  return merchant ? t("{0} {1} points", amount, name) : `${amount} ${name}`;
+}
+
+export const newReference = (): string => hex.encode(randomBytes(8));
+/** Converts an id in a query's response. */
+export const addressOf = (id: string): string => showAccount(parseAccount(id));
+
+/** Finds the address in typed text, or in a wallet's code. */
+export function typedAddress(text: string): string {
+  try {
+    return addressOf(/wmall1[a-z0-9]+/i.exec(text.normalize("NFKC").replace(/\s/g, ""))?.[0] ?? "");
+  } catch {
+    throw new Notice(t("This is not a wallet's address. Scan or copy it again."));
+  }
+}
+
+export class Session {
+  /** Set when the app locks, which ends the work that uses the key. */
+  isClosed = false;
+  private readonly known = new Map<string, Promise<unknown>>();
+
+  private constructor(
+    readonly seed: Uint8Array,
+    readonly key: Key,
+    readonly explorer: Explorer,
+    readonly chain: Client,
+    readonly hasStore: boolean,
+  ) {}
+
+  /** The first chain that the device sees stays the one that it trusts. */
+  static async open(seed: Uint8Array, account: string): Promise<Session> {
+    const key = new Key(seed).forAccount(account);
+    const explorer = new Explorer(location.origin, key);
+    const { chain, has_store } = await explorer.config();
+    if (!load("chain")) save("chain", chain);
+    if (load("chain") !== chain) throw new OtherChain(chain);
+    const session = new Session(seed, key, explorer, await explorer.client(chain, { timeoutMs: SEND_TIMEOUT_MS }), has_store);
+    await session.moneyAsset();
+    return session;
+  }
+
+  /** Reads something that rarely changes, once. */
+  once<T>(name: string, read: () => Promise<T>): Promise<T> {
+    const value = (this.known.get(name) as Promise<T> | undefined) ?? read();
+    this.known.set(name, value);
+    value.catch(() => this.known.delete(name));
+    return value;
+  }
+
+  query<T>(module: string, query: unknown): Promise<T> {
+    return this.chain.query(module, query) as Promise<T>;
+  }
+
+  moneyAsset(): Promise<number> {
+    return this.once("money", async () => {
+      const asset = await this.chain.tableEntry("reserve.point", null);
+      if (asset === null) throw new Notice(t("This service is not open yet."));
+      return asset;
+    });
+  }
+
+  name(account: string): Promise<string> {
+    return this.once(
+      `name ${account}`,
+      async () => (await this.chain.tableEntry("members.members", account))?.name ?? short(addressOf(account)),
+    );
+  }
+
+  points(asset: number): Promise<Points> {
+    return this.once(`points ${asset}`, async () => {
+      const [{ symbol, decimals }, merchant] = await Promise.all([
+        this.chain.asset(asset),
+        this.chain.tableEntry("points.merchants", BigInt(asset)),
+      ]);
+      const name = merchant ? await this.name(merchant) : (symbol ?? `#${asset}`);
+      return { asset, name, decimals, merchant, isMoney: asset === (await this.moneyAsset()) };
+    });
+  }
+
+  pointsOf(merchant: string): Promise<Points> {
+    return this.once(`points ${merchant}`, async () => {
+      const program = await this.chain.tableEntry("points.programs", merchant);
+      if (!program) throw new Notice(t("This shop has no points."));
+      return this.points(program.asset);
+    });
+  }
+
+  async holdings(): Promise<Holding[]> {
+    const valued = (await this.chain.balances(this.key.address))
+      .filter(({ units }) => units > 0n)
+      .map(async ({ asset, units }) => {
+        const points = await this.points(asset);
+        return {
+          ...points,
+          units,
+          worth: points.merchant ? await this.chain.worth(points.merchant, units) : points.isMoney ? units : 0n,
+        };
+      });
+    return (await Promise.all(valued)).sort((one, other) => Number(other.worth - one.worth));
+  }
+
+  /** Lists the active members with a role as options: an address and a name. A review shows the proven name. */
+  async members(role: string): Promise<[string, string][]> {
+    const all: { id: number; account: string; name: string; roles: string[]; status: string }[] = [];
+    for (let pages = 0; all.length === 256 * pages && pages < 20; pages++) {
+      all.push(...(await this.query<typeof all>("members", { members: { from: (all.at(-1)?.id ?? 0) + 1 } })));
+    }
+    return all
+      .filter(({ roles, status }) => roles.includes(role) && status === "active")
+      .map(({ account, name }) => [addressOf(account), name]);
+  }
+}
+
+/** The explorer serves another chain than before, such as a successor. */
+export class OtherChain extends Notice {
+  constructor(readonly chain: string) {
+    super(t("This service now runs on another ledger, {0}. Continue only if your shop has announced that.", chain.slice(0, 16)));
+  }
+}

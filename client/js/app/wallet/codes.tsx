@@ -1,0 +1,127 @@
+/** Scanning, and the screens that a till's codes open. */
+
+import type { VNode } from "preact";
+import type { MallConversion } from "../../src/generated.js";
+import { parseCode, type Bill, type Voucher } from "../../src/index.js";
+import { Scanner } from "../scanner.js";
+import { quantity, type Session } from "../session.js";
+import { Await, Field, Form, Outcome, Page, link, useLoad, useSession } from "../ui.js";
+import { Notice, money, t, time } from "../words.js";
+import { Confirm, Heading, PayWith } from "./payments.js";
+
+const unknownCode = (): Notice => new Notice(t("This code is incomplete, or not meant for this wallet."));
+
+function scanned({ chain }: Session): Bill | Voucher {
+  try {
+    return parseCode(location.hash, chain.chainId);
+  } catch {
+    throw unknownCode();
+  }
+}
+
+export function Scan(): VNode {
+  const { chain } = useSession();
+  const open = (text: string): void => {
+    const [, to, query] = /^(?:wmall:)?(wmall1\w+)(\?.*)?$/.exec(text) ?? [];
+    const request = Object.fromEntries(new URLSearchParams(query));
+    const screen = to
+      ? link("give", { ...request, to })
+      : /\/app\/(#(pay|redeem|collect|give|recover|product)\?\S+)$/.exec(text)?.[1];
+    if (!screen || (query && request.chain !== chain.chainId.slice(0, 16))) throw unknownCode();
+    location.replace(screen);
+  };
+  return (
+    <Page title={t("Scan")}>
+      <Scanner onCode={open} />
+      <p class="hint">{t("Point the camera at the code on the till or on your receipt.")}</p>
+      <details>
+        <summary>{t("Paste a link instead")}</summary>
+        <Form button={t("Continue")} submit={({ code }) => open(code)}>
+          <Field name="code" label={t("Link")} />
+        </Form>
+      </details>
+    </Page>
+  );
+}
+
+export function Collect(): VNode {
+  const session = useSession();
+  const collected = useLoad(async () => {
+    const voucher = scanned(session) as Voucher;
+    const points = await session.pointsOf(voucher.merchant);
+    const { events, isRepeat } = await session.chain.collect(session.key, voucher);
+    const [units = voucher.units] = events.flatMap((event) =>
+      "points" in event && "recorded" in event.points ? [event.points.recorded.units] : [],
+    );
+    const has = (kind: string): boolean => events.some((event) => "ledger" in event && kind in event.ledger);
+    const note = has("burn")
+      ? t("They first make up for the points of an earlier refund.")
+      : !isRepeat && !has("transfer") && t("You can spend them after the shop's return period.");
+    return { amount: quantity(points, units), isRepeat, note };
+  });
+  return (
+    <Page title={t("Collect points")}>
+      <Await of={collected}>
+        {({ amount, isRepeat, note }) => (
+          <Outcome kind="done" title={isRepeat ? t("Already in your wallet") : t("Collected")}>
+            <strong class="figure">{amount}</strong>
+            {note && <p>{note}</p>}
+          </Outcome>
+        )}
+      </Await>
+      <a class="button primary" href="#">
+        {t("Back to wallet")}
+      </a>
+    </Page>
+  );
+}
+
+export function Pay(): VNode {
+  const session = useSession();
+  const found = useLoad(async () => {
+    const { untilMs, ...bill } = scanned(session) as Bill;
+    const [shop, paid] = await Promise.all([session.name(bill.merchant), session.chain.billPayment(bill, session.key.address)]);
+    if (!paid && untilMs < session.chain.now()) throw new Notice(t("This code has expired. Ask the cashier for a new one."));
+    return {
+      bill,
+      untilMs,
+      shop,
+      paid,
+      amount: bill.in_points ? quantity(await session.pointsOf(bill.merchant), bill.units) : money(bill.units),
+    };
+  });
+  return (
+    <Page title={t("Payment")} back="#">
+      <Await of={found}>
+        {({ bill, untilMs, shop, paid, amount }) => {
+          if (paid)
+            return (
+              <Outcome kind="done" title={t("You have already paid this")}>
+                <p>
+                  {shop} · {amount} · {time(paid.at_ms)}
+                </p>
+              </Outcome>
+            );
+          const confirm = (convert: MallConversion[]): VNode => (
+            <Confirm
+              button={t("Pay")}
+              payment={{ action: { bills: { pay: { bill, convert, until_ms: BigInt(untilMs) } } }, title: shop, amount }}
+            />
+          );
+          return (
+            <>
+              <Heading name={shop} amount={amount} />
+              {bill.in_points ? (
+                confirm([])
+              ) : (
+                <PayWith total={bill.units} merchant={bill.merchant}>
+                  {confirm}
+                </PayWith>
+              )}
+            </>
+          );
+        }}
+      </Await>
+    </Page>
+  );
+}

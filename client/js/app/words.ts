@@ -1,0 +1,73 @@
+/** Texts, numbers and errors in the reader's language. */
+
+import { WmallError, parseAmount, showAmount } from "../src/index.js";
+import { CHINESE } from "./zh.js";
+
+export const locale = navigator.languages.find((tag) => /^(en|zh)\b/i.test(tag)) ?? "en";
+export const isChinese = /^zh/i.test(locale);
+
+/** Translates a text, and fills in `{0}`, `{1}` and so on. */
+export function t(english: keyof typeof CHINESE, ...values: (string | number | bigint)[]): string {
+  return (isChinese ? CHINESE[english] : english).replace(/\{(\d)\}/g, (_, index: string) => String(values[Number(index)]));
+}
+
+/** An error whose message is meant for the user. */
+export class Notice extends Error {}
+
+export function number(units: bigint, decimals: number): string {
+  return showAmount(units, decimals)
+    .replace(/(\.\d\d\d*?)0+$/, "$1")
+    .replace(/\d+/, (whole) => BigInt(whole).toLocaleString("en"));
+}
+
+export const POINT_DECIMALS = 4;
+export const money = (units: bigint): string => `${number(units, POINT_DECIMALS)} POINT`;
+export const time = (ms: number | bigint): string =>
+  new Date(Number(ms)).toLocaleString(locale, { dateStyle: "medium", timeStyle: "short" });
+export const short = (address: string): string => `${address.slice(0, 10)}…${address.slice(-6)}`;
+
+/** Reads a typed amount. Some keypads have only a comma, and Chinese ones type full-width characters. */
+export function typedAmount(text: string, decimals: number): bigint {
+  try {
+    const units = parseAmount(text.normalize("NFKC").replace(/。|,(?=\d{1,2}$)/, "."), decimals);
+    if (units > 0n) return units;
+  } catch {
+    // The notice below covers every mistake.
+  }
+  throw new Notice(decimals ? t("Enter an amount above 0, such as 12.50.") : t("Enter a whole number above 0."));
+}
+
+const CAUSES: [codes: string, text: string][] = [
+  ["unreachable timeout unconfirmed busy", t("No connection. Try again in a moment.")],
+  ["corrupt", t("The server's answer could not be verified.")],
+  ["insufficient_balance too_few_points", t("There are not enough points.")],
+  ["cannot_pay_fee", t("The balance does not cover the network fee.")],
+  ["no_allowance not_permitted", t("Collect points at any shop first. That renews your wallet's allowance.")],
+  ["bill_paid", t("Someone else has paid this bill.")],
+  ["bill_expired", t("This code has expired. Ask the cashier for a new one.")],
+  ["already_claimed", t("These points were already collected, or the purchase was refunded.")],
+  ["unknown_sale", t("The shop has no points for this receipt number.")],
+  ["above_sale", t("This receipt has fewer points left.")],
+  ["entry_conflict reference_used", t("This receipt number was used for something else.")],
+  ["slippage terms_changed", t("The price has changed. Check it and try again.")],
+  ["stale_rate no_rate empty_deposit", t("The shop's points cannot be converted at the moment.")],
+  ["member_not_active shop_closed no_shop deposit_overdue suspended", t("The shop cannot do business at the moment.")],
+  ["trade_too_small", t("The amount is too small.")],
+  ["out_of_stock not_for_sale", t("A product is sold out, or has too few left.")],
+  ["buyer_limit", t("This exceeds the limit per customer.")],
+  ["not_returnable", t("The return period has ended.")],
+  ["wrong_state already_rated", t("The order has changed in the meantime.")],
+  ["not_attested", t("This provider cannot pay out that much.")],
+  ["daily_limit", t("This till has reached its daily limit.")],
+  ["no_right", t("The shop has not given this device the right to do that.")],
+  ["no_link", t("The shop has not offered you this link yet.")],
+  ["not_guardian", t("You are not a guardian of this wallet.")],
+  ["wrong_key", t("This key does not open the wallet.")],
+];
+
+export function explain(error: unknown): string {
+  if (error instanceof Notice) return error.message;
+  const code = error instanceof WmallError ? (error.resultName ?? error.code) : "";
+  const known = CAUSES.find(([codes]) => codes.split(" ").includes(code));
+  return known?.[1] ?? t("That did not work: {0}", `${(error as Error).message} (${code || (error as Error).name})`);
+}

@@ -1,0 +1,53 @@
+/** A till on the command line. docs/guides/sdk.md lists its variables and commands. */
+
+import { createInterface } from "node:readline";
+import { Client, Key, MemberSecret, Till, WmallError, codeLink, parseAmount, showAmount } from "wmall";
+
+const { WMALL_VALIDATORS = "", WMALL_CHAIN = "", WMALL_KEY = "", WMALL_MERCHANT = "", WMALL_EXPLORER = "" } = process.env;
+const { WMALL_TOKEN, WMALL_MEMBER_SECRET } = process.env;
+const chain = new Client(WMALL_VALIDATORS.split(","), WMALL_CHAIN, { token: WMALL_TOKEN });
+const secret = WMALL_MEMBER_SECRET ? await MemberSecret.load(WMALL_MEMBER_SECRET) : undefined;
+const till = await Till.open(chain, await Key.load(WMALL_KEY), WMALL_MERCHANT, secret);
+const { decimals } = till.program;
+let sinceMs = Date.now() - 86_400_000;
+
+async function run([command, receipt, value, member]: string[]): Promise<string> {
+  switch (command) {
+    case "charge": {
+      const bill = till.bill(receipt, parseAmount(value, 4));
+      console.log(codeLink(WMALL_EXPLORER, chain.chainId, bill));
+      return (await till.awaitPayment(bill)) ? "paid" : "expired";
+    }
+    case "award":
+      if (!member) return codeLink(WMALL_EXPLORER, chain.chainId, await till.voucher(receipt, parseAmount(value, decimals)));
+      await till.award(receipt, parseAmount(value, decimals), { member });
+      return "awarded";
+    case "member":
+      return showAmount((await till.lookUp(receipt ?? "")).balance, decimals);
+    case "redeem":
+      await till.redeem(receipt, parseAmount(value, decimals), member ?? "");
+      return "redeemed";
+    case "refund":
+      await till.refund(receipt, value);
+      return "refunded";
+    case "credit":
+      return (await till.refundPayment(till.bill(receipt, parseAmount(value, 4)))) ? "credited" : "credited before";
+    case "close": {
+      const { totals, untilMs } = await till.closeDay(sinceMs);
+      sinceMs = untilMs;
+      return Object.entries(totals).map(([kind, units]) => `${kind} ${showAmount(units, kind === "paid" ? 4 : decimals)}`).join(", ");
+    }
+    default:
+      return "unknown command";
+  }
+}
+
+for await (const line of createInterface({ input: process.stdin })) {
+  try {
+    console.log(await run(line.trim().split(/\s+/)));
+  } catch (error) {
+    if (!(error instanceof WmallError)) throw error;
+    // Each receipt counts once, so the same line is safe to repeat after any error.
+    console.log(`failed: ${error.resultName ?? error.code}: ${error.message}`);
+  }
+}

@@ -1,0 +1,174 @@
+/** The calls of a shop's till. Each takes the shop's own reference, and counts once however often it is repeated. */
+
+import type { Client } from "./client.js";
+import { derive, encode } from "./codec.js";
+import type { Bill, Voucher } from "./codes.js";
+import { WmallError } from "./errors.js";
+import type { BillsBill, BillsPayment, PointsCard, PointsChange, PointsProgram } from "./generated.js";
+import { Key, type MemberSecret } from "./keys.js";
+import type { AssetName } from "./reader.js";
+import type { Executed } from "./receipts.js";
+import { sleep } from "./rpc.js";
+
+/** How long `awaitPayment` waits after a bill has expired, for a block that is not final yet. */
+const GRACE_MS = 30_000;
+const MAX_PAGES = 1000;
+const CREDIT = "credit:";
+
+/** `paid` is in units of POINT, and the others in units of the shop's points. `credited` are refunds of bills. */
+export type TillKind = "paid" | "awarded" | "redeemed" | "reversed" | "credited";
+
+export interface TillEntry {
+  kind: TillKind;
+  reference: string;
+  units: bigint;
+  timeMs: number;
+  /** The bill, if a wallet has paid one. */
+  bill?: BillsBill;
+}
+
+/** What all tills of a shop have done, newest first. */
+export interface TillReport {
+  totals: Record<TillKind, bigint>;
+  entries: TillEntry[];
+  /** The `sinceMs` of the next report. */
+  untilMs: number;
+  /** False if the validator's index may lack the start of the period. */
+  isComplete: boolean;
+}
+
+function entriesOf({ action, events, timeMs, result, isRepeat }: Executed, merchant: string): TillEntry[] {
+  if (!action || result !== 0 || isRepeat) return [];
+  if ("bills" in action && action.bills.pay.bill.merchant === merchant) {
+    const { bill } = action.bills.pay;
+    return [{ kind: bill.in_points ? "redeemed" : "paid", reference: bill.reference, units: bill.units, timeMs, bill }];
+  }
+  const act = "points" in action ? action.points : undefined;
+  if (act && "redeem" in act && act.redeem.merchant === merchant) {
+    return [{ kind: "redeemed", reference: act.redeem.reference, units: act.redeem.units, timeMs }];
+  }
+  if (!act || !("record" in act) || act.record.merchant !== merchant) return [];
+  const outcomes = events.flatMap((event) => ("points" in event ? [event.points] : []));
+  return act.record.entries.flatMap(({ reference, change }, index): TillEntry[] => {
+    const outcome = outcomes[index];
+    const kind =
+      "award" in change ? (reference.startsWith(CREDIT) ? "credited" : "awarded") : "redeem" in change ? "redeemed" : "reversed";
+    return "recorded" in outcome ? [{ kind, reference, units: outcome.recorded.units, timeMs }] : [];
+  });
+}
+
+export class Till {
+  private constructor(
+    readonly chain: Client,
+    private readonly key: Key,
+    readonly program: PointsProgram,
+    private readonly secret: MemberSecret,
+  ) {}
+
+  /** `key` belongs to the merchant of `points` or to its till staff, who need the merchant's `secret` for member numbers. */
+  static async open(chain: Client, key: Key, points: AssetName, secret = key.memberSecret()): Promise<Till> {
+    const program = await chain.tableEntry("points.programs", await chain.merchant(points));
+    if (!program) throw new WmallError("not_found", `${points} are not a merchant's points`);
+    return new Till(chain, key, program, secret);
+  }
+
+  private record(reference: string, change: PointsChange): Promise<Executed> {
+    return this.chain.execute(this.key, {
+      points: { record: { merchant: this.program.merchant, entries: [{ reference, change }] } },
+    });
+  }
+
+  /** Asks for units of POINT, or with `inPoints` of the shop's points. Nothing is sent; show the bill's `codeLink`. */
+  bill(reference: string, units: bigint, { inPoints = false, validForMs = 300_000 } = {}): Bill {
+    return { merchant: this.program.merchant, reference, units, in_points: inPoints, untilMs: this.chain.now() + validForMs };
+  }
+
+  /** Returns the payment once it is proven final, or null once the bill has expired. Throws if neither is known by then. */
+  async awaitPayment(bill: Bill, signal?: AbortSignal): Promise<BillsPayment | null> {
+    for (; ; await sleep(500)) {
+      signal?.throwIfAborted();
+      const isOver = this.chain.now() > bill.untilMs + GRACE_MS;
+      try {
+        if (isOver && !(await this.chain.hasPassed(bill.untilMs))) throw new WmallError("timeout", "the chain has stalled");
+        const payment = await this.chain.billPayment(bill);
+        if (payment || isOver) return payment;
+      } catch (error) {
+        if (isOver || ["denied", "usage", "bad_config"].includes((error as WmallError).code)) throw error;
+      }
+    }
+  }
+
+  /** Returns a member number's card and its pending awards, proven. */
+  async lookUp(member: string): Promise<PointsCard & { pending: bigint }> {
+    const args = [this.program.asset, member, this.secret] as const;
+    return { ...(await this.chain.card(...args)), pending: await this.chain.pendingPoints(...args) };
+  }
+
+  /** Awards points to a member number or to a wallet. */
+  async award(reference: string, units: bigint, to: { member: string } | { account: string }): Promise<Executed> {
+    return this.chain.award(this.key, this.program.asset, units, {
+      reference,
+      ...("member" in to ? { ...to, secret: this.secret } : to),
+    });
+  }
+
+  /** Awards points to whoever first scans the voucher's `codeLink`. The same key and reference give the same voucher. */
+  async voucher(reference: string, units: bigint): Promise<Voucher> {
+    const { merchant } = this.program;
+    const sale = encode(["tuple", ["id", "account", "string"]], [this.chain.chainId, merchant, reference]);
+    const seed = derive("voucher seed", this.key.sign(derive("voucher", sale)));
+    await this.record(reference, { award: { customer: { account: new Key(seed).address }, units } });
+    return { merchant, reference, units, seed };
+  }
+
+  /** Spends points under a member number. A wallet redeems by paying a bill `inPoints`. */
+  async redeem(reference: string, units: bigint, member: string): Promise<Executed> {
+    return this.record(reference, {
+      redeem: { member: await this.chain.member(this.program.asset, member, this.secret), units },
+    });
+  }
+
+  /** Takes back points that `sale` has awarded, by default all that remain. */
+  async refund(reference: string, sale: string, units: bigint | null = null): Promise<Executed> {
+    return this.record(reference, { reverse: { sale, units } });
+  }
+
+  /**
+   * Refunds all or `units` of a paid bill, once. A till cannot spend the merchant's POINT, so the payer gets the shop's
+   * points at their current rate. Returns null if the bill was refunded before.
+   */
+  async refundPayment(bill: BillsBill, units = bill.units): Promise<Executed | null> {
+    const { merchant, decimals } = this.program;
+    const payment = await this.chain.billPayment({ ...bill, merchant });
+    if (!payment) throw new WmallError("not_found", "no bill with this reference and amount has been paid");
+    if (units > bill.units) throw new WmallError("usage", "a refund cannot exceed its payment");
+    const reference = CREDIT + payment.transaction;
+    if (await this.chain.query("points", { entry: { merchant, reference } })) return null;
+    if (!bill.in_points) {
+      const rate = await this.chain.tableEntry("exchange.rates", merchant);
+      if (!rate) throw new WmallError("not_found", "the merchant has not posted a rate");
+      const { price } = rate.next && rate.next.from_ms <= this.chain.now() ? rate.next : rate.current;
+      units = (units * 10n ** BigInt(decimals + 4)) / price;
+    }
+    return this.record(reference, { award: { customer: { account: payment.payer }, units } });
+  }
+
+  /** Sums what has become final after `sinceMs`, as one validator reports it. Keep `untilMs` for the next day. */
+  async closeDay(sinceMs: number): Promise<TillReport> {
+    const { merchant } = this.program;
+    const totals = { paid: 0n, awarded: 0n, redeemed: 0n, reversed: 0n, credited: 0n };
+    const report: TillReport = { totals, entries: [], untilMs: sinceMs, isComplete: false };
+    let before = null;
+    for (let pages = 0; pages < MAX_PAGES; pages++) {
+      const { entries, next, firstIndexed } = await this.chain.activity(merchant, before);
+      const recent = entries.filter(({ timeMs }) => timeMs > sinceMs);
+      report.untilMs = Math.max(report.untilMs, recent[0]?.timeMs ?? 0);
+      report.entries.push(...recent.flatMap((entry) => entriesOf(entry, merchant)));
+      report.isComplete = recent.length < entries.length || (!next && firstIndexed <= 1);
+      if (report.isComplete || !next) break;
+      before = next;
+    }
+    report.entries.forEach(({ kind, units }) => (totals[kind] += units));
+    return report;
+  }
+}

@@ -1,0 +1,50 @@
+"""A till on the command line. docs/guides/sdk.md lists its variables and commands."""
+
+import sys
+import time
+from os import environ as env
+
+from wmall import Client, Key, MemberSecret, Till, WmallError, code_link, parse_amount, show_amount
+
+validators = env["WMALL_VALIDATORS"].split(",")
+chain = Client(validators, env["WMALL_CHAIN"], token=env.get("WMALL_TOKEN"), ca_file=env.get("WMALL_CA"))
+secret = MemberSecret.load(env["WMALL_MEMBER_SECRET"]) if "WMALL_MEMBER_SECRET" in env else None
+till = Till(chain, Key.load(env["WMALL_KEY"]), env["WMALL_MERCHANT"], secret)
+explorer = env["WMALL_EXPLORER"]
+decimals = till.program["decimals"]
+since_ms = int(time.time() * 1000) - 86_400_000
+
+for line in sys.stdin:
+    try:
+        match line.split():
+            case ["charge", receipt, amount]:
+                bill = till.bill(receipt, parse_amount(amount, 4))
+                print(code_link(explorer, chain.chain_id, bill), flush=True)
+                print("paid" if till.await_payment(bill) else "expired")
+            case ["award", receipt, points]:
+                print(code_link(explorer, chain.chain_id, till.voucher(receipt, parse_amount(points, decimals))))
+            case ["award", receipt, points, member]:
+                till.award(receipt, parse_amount(points, decimals), member=member)
+                print("awarded")
+            case ["member", member]:
+                print(show_amount(till.look_up(member)["balance"], decimals))
+            case ["redeem", receipt, points, member]:
+                till.redeem(receipt, parse_amount(points, decimals), member)
+                print("redeemed")
+            case ["refund", receipt, sale]:
+                till.refund(receipt, sale)
+                print("refunded")
+            case ["credit", receipt, amount]:
+                done = till.refund_payment(till.bill(receipt, parse_amount(amount, 4)))
+                print("credited" if done else "credited before")
+            case ["close"]:
+                report = till.close_day(since_ms)
+                since_ms = report.until_ms
+                totals = report.totals.items()
+                print(", ".join(f"{kind} {show_amount(n, 4 if kind == 'paid' else decimals)}" for kind, n in totals))
+            case _:
+                print("unknown command")
+    except WmallError as error:
+        # Each receipt counts once, so the same line is safe to repeat after any error.
+        print(f"failed: {error.result_name or error.code}: {error.message}")
+    sys.stdout.flush()

@@ -1,0 +1,206 @@
+"""The calls of a shop's till. Each takes the shop's own reference, and counts once however often it is repeated."""
+
+import time
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from typing import Any
+from urllib.parse import urlencode
+
+from .client import Client
+from .codec import derive, encode
+from .errors import WmallError
+from .generated import BillsPayment, PointsCard, PointsChange, PointsEntry, PointsProgram
+from .keys import Key, MemberSecret
+from .receipts import Executed
+
+_GRACE_MS = 30_000
+_MAX_PAGES = 1000
+_CREDIT = "credit:"
+
+
+@dataclass(frozen=True)
+class Bill:
+    """A request for units of POINT, or of the shop's points, and the time until which it can be paid."""
+
+    merchant: str
+    reference: str
+    units: int
+    in_points: bool
+    until_ms: int
+
+
+@dataclass(frozen=True)
+class Voucher:
+    """The points of a sale. Whoever has the seed can collect them."""
+
+    merchant: str
+    reference: str
+    units: int
+    seed: bytes
+
+
+class MemberCard(PointsCard):
+    """A member number's card, with its pending awards."""
+
+    pending: int
+
+
+@dataclass(frozen=True)
+class TillEntry:
+    """`kind` is `paid`, in units of POINT, or else `awarded`, `redeemed`, `reversed` or `credited`, in points."""
+
+    kind: str
+    reference: str
+    units: int
+    time_ms: int
+
+
+@dataclass(frozen=True)
+class TillReport:
+    """What all tills of a shop have done, newest first."""
+
+    totals: dict[str, int]
+    entries: list[TillEntry]
+    until_ms: int
+    """The `since_ms` of the next report."""
+    is_complete: bool
+    """False if the validator's index may lack the start of the period."""
+
+
+def code_link(url: str, chain_id: str, code: Bill | Voucher) -> str:
+    """Returns the link that opens a bill or a voucher in the wallet of the explorer at `url`."""
+    fields = {"m": code.merchant, "r": code.reference, "u": str(code.units)}
+    if isinstance(code, Voucher):
+        kind = "collect"
+        fields["k"] = code.seed.hex()
+    else:
+        kind = "redeem" if code.in_points else "pay"
+        fields["t"] = str(code.until_ms)
+    return f"{url.rstrip('/')}/app/#{kind}?{urlencode({**fields, 'c': chain_id[:16]})}"
+
+
+def _now_ms() -> int:
+    return time.time_ns() // 1_000_000
+
+
+def _entries(done: Executed, merchant: str) -> Iterator[TillEntry]:
+    action: Any = None if done.result or done.is_repeat else done.action
+    events: list[Any] = done.events
+    match action:
+        case {"bills": {"pay": {"bill": sale}}} | {"points": {"redeem": sale}} if sale["merchant"] == merchant:
+            kind = "redeemed" if sale.get("in_points", True) else "paid"
+            yield TillEntry(kind, sale["reference"], sale["units"], done.time_ms)
+        case {"points": {"record": record}} if record["merchant"] == merchant:
+            outcomes = [event["points"] for event in events if "points" in event]
+            for entry, outcome in zip(record["entries"], outcomes, strict=True):
+                award = "credited" if entry["reference"].startswith(_CREDIT) else "awarded"
+                kind = {"award": award, "redeem": "redeemed"}.get(next(iter(entry["change"])), "reversed")
+                if "recorded" in outcome:
+                    yield TillEntry(kind, entry["reference"], outcome["recorded"]["units"], done.time_ms)
+
+
+class Till:
+    """`key` belongs to the merchant of `points` or to its till staff, who need its `secret` for member numbers."""
+
+    def __init__(self, chain: Client, key: Key, points: int | str, secret: MemberSecret | None = None) -> None:
+        self.chain = chain
+        self.program: PointsProgram = chain.table_entry("points.programs", chain.merchant(points))
+        self._merchant = self.program["merchant"]
+        self._asset = self.program["asset"]
+        self._key = key
+        self._secret = secret or key.member_secret()
+
+    def _record(self, reference: str, change: PointsChange) -> Executed:
+        entry: PointsEntry = {"reference": reference, "change": change}
+        return self.chain.execute(self._key, {"points": {"record": {"merchant": self._merchant, "entries": [entry]}}})
+
+    def bill(self, reference: str, units: int, *, in_points: bool = False, valid_for_ms: int = 300_000) -> Bill:
+        """Asks for units of POINT, or of the shop's points. Nothing is sent; show the bill's `code_link`."""
+        return Bill(self._merchant, reference, units, in_points, _now_ms() + valid_for_ms)
+
+    def payment(self, bill: Bill) -> BillsPayment | None:
+        """Returns the payment of a bill if it is proven final. None has no proof."""
+        key = {"merchant": bill.merchant, "reference": bill.reference, "units": bill.units, "in_points": bill.in_points}
+        query = {"payment": {"bill": {**key, "units": str(bill.units)}, "party": self._merchant}}
+        return self.chain.table_entry("bills.payments", key) if self.chain.query("bills", query) else None
+
+    def await_payment(self, bill: Bill) -> BillsPayment | None:
+        """Returns the payment once it is proven final, or None once the bill has expired. Raises if neither is known."""
+        while True:
+            is_over = _now_ms() > bill.until_ms + _GRACE_MS
+            try:
+                if is_over and not self.chain.has_passed(bill.until_ms):
+                    raise WmallError("timeout", "the chain has stalled")
+                if (payment := self.payment(bill)) or is_over:
+                    return payment
+            except WmallError as error:
+                if is_over or error.code in ("denied", "usage", "bad_config"):
+                    raise
+            time.sleep(0.5)
+
+    def look_up(self, member: str) -> MemberCard:
+        """Returns a member number's card and its pending awards, proven."""
+        pending = self.chain.pending_points(self._asset, member, self._secret)
+        return {**self.chain.card(self._asset, member, self._secret), "pending": pending}
+
+    def award(self, reference: str, units: int, *, member: str | None = None, account: str | None = None) -> Executed:
+        """Awards points to a member number or to a wallet."""
+        return self.chain.award(
+            self._key, self._asset, units, reference=reference, member=member, account=account, secret=self._secret
+        )
+
+    def voucher(self, reference: str, units: int) -> Voucher:
+        """Awards points to whoever first scans the `code_link`. The same key and reference give the same voucher."""
+        sale = encode("id", self.chain.chain_id) + encode("account", self._merchant) + encode("string", reference)
+        seed = derive("voucher seed", self._key.sign(derive("voucher", sale)))
+        self.award(reference, units, account=Key(seed).address)
+        return Voucher(self._merchant, reference, units, seed)
+
+    def redeem(self, reference: str, units: int, member: str) -> Executed:
+        """Spends points under a member number. A wallet redeems by paying a bill `in_points`."""
+        id = self.chain.member(self._asset, member, self._secret)
+        return self._record(reference, {"redeem": {"member": id, "units": units}})
+
+    def refund(self, reference: str, sale: str, units: int | None = None) -> Executed:
+        """Takes back points that `sale` has awarded, by default all that remain."""
+        return self._record(reference, {"reverse": {"sale": sale, "units": units}})
+
+    def refund_payment(self, bill: Bill, units: int | None = None) -> Executed | None:
+        """Refunds all or `units` of a paid bill, once. Returns None if the bill was refunded before.
+
+        A till cannot spend the merchant's POINT, so the payer gets the shop's points at their current rate.
+        """
+        units = bill.units if units is None else units
+        payment = self.payment(replace(bill, merchant=self._merchant))
+        if not payment:
+            raise WmallError("not_found", "no bill with this reference and amount has been paid")
+        if units > bill.units:
+            raise WmallError("usage", "a refund cannot exceed its payment")
+        reference = _CREDIT + payment["transaction"]
+        if self.chain.query("points", {"entry": {"merchant": self._merchant, "reference": reference}}):
+            return None
+        if not bill.in_points:
+            rate = self.chain.table_entry("exchange.rates", self._merchant)
+            if not rate:
+                raise WmallError("not_found", "the merchant has not posted a rate")
+            posted = rate["next"] if rate["next"] and rate["next"]["from_ms"] <= _now_ms() else rate["current"]
+            units = int(units * 10 ** (self.program["decimals"] + 4) // posted["price"])
+        return self.award(reference, units, account=payment["payer"])
+
+    def close_day(self, since_ms: int) -> TillReport:
+        """Sums what has become final after `since_ms`, as one validator reports it. Keep `until_ms` for the next day."""
+        entries: list[TillEntry] = []
+        until_ms = since_ms
+        before = None
+        for _ in range(_MAX_PAGES):
+            page = self.chain.activity(self._merchant, before)
+            recent = [done for done in page.entries if done.time_ms > since_ms]
+            until_ms = max([until_ms, *(done.time_ms for done in recent)])
+            entries += [entry for done in recent for entry in _entries(done, self._merchant)]
+            is_complete = len(recent) < len(page.entries) or (not page.next and page.first_indexed <= 1)
+            if is_complete or not page.next:
+                break
+            before = page.next
+        kinds = ("paid", "awarded", "redeemed", "reversed", "credited")
+        totals = {kind: sum(entry.units for entry in entries if entry.kind == kind) for kind in kinds}
+        return TillReport(totals, entries, until_ms, is_complete)

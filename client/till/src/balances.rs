@@ -1,0 +1,211 @@
+//! The balances in a merchant's own system: imports them once, and compares them with the ledger.
+
+use std::collections::BTreeMap;
+use std::io::Read;
+use std::str::FromStr;
+
+use futures_util::{StreamExt, TryStreamExt, stream};
+use schemars::JsonSchema;
+use serde::Serialize;
+use wmall_chain_runtime::points::{Customer, ENTRY_CONFLICT, Entry, MAX_ENTRIES};
+use wmall_chain_runtime::{explain, result_code};
+use wmall_client::{ChainError, Recording};
+
+use crate::amount::show;
+use crate::error::{BadRow, TillError, invalid, quoted};
+use crate::findings::{Findings, PREVIEW};
+use crate::notation::Notation;
+use crate::profile::Profile;
+use crate::rows::{Layout, Rows, is_total, renamed};
+use crate::text::FileOptions;
+use crate::till::{self, CONCURRENT_READS, Till, patiently};
+
+const MAX_MEMBERS: usize = 1_000_000;
+/// A billion points, with nine decimals.
+const MAX_BALANCE: i128 = 10i128.pow(18);
+const ROW_HINT: &str = "give each member one row with its points";
+
+/// The header names of the columns `member` and `points`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BalanceColumns([String; 2]);
+
+impl FromStr for BalanceColumns {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        renamed(["member", "points"], text).map(Self)
+    }
+}
+
+/// A member whose points differ between the two systems.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
+#[schemars(rename = "BalanceDifference")]
+#[non_exhaustive]
+pub struct Difference {
+    /// The member number.
+    pub member: String,
+    /// The points in the file.
+    pub own: String,
+    /// The points under the number, with pending awards and less any debt.
+    pub ledger: String,
+}
+
+/// The result of [`Balances::compare`].
+#[derive(Debug, Clone, Default, Serialize, JsonSchema)]
+#[schemars(rename = "BalanceComparison")]
+#[non_exhaustive]
+pub struct Comparison {
+    /// Number of members whose points agree.
+    pub equal: u64,
+    /// The members whose points differ.
+    pub differences: Vec<Difference>,
+    /// The members that are linked to a wallet. Its balance is private, so they are not compared.
+    pub linked: Vec<String>,
+    /// The points under numbers that the file does not list, if there are any.
+    pub unlisted: Option<String>,
+}
+
+/// A file with each member's points.
+pub struct Balances {
+    /// The line and the points of each member, with nine decimals.
+    members: BTreeMap<String, (u64, i128)>,
+    /// How it was read.
+    pub findings: Findings,
+}
+
+/// Returns the value of one unit of the merchant's points, with nine decimals.
+fn scale(till: &Till) -> i128 {
+    10i128.pow(9u32.saturating_sub(till.program.decimals.into()))
+}
+
+impl Balances {
+    /// Reads a CSV or xlsx file, and lists its bad rows in `findings`.
+    ///
+    /// # Errors
+    ///
+    /// [`TillError::Invalid`] if the file as a whole cannot be read.
+    pub fn inspect(
+        input: impl Read,
+        columns: &BalanceColumns,
+        options: &FileOptions,
+    ) -> Result<Self, TillError> {
+        let hint = "name the file's columns, such as --columns member=card,points=balance";
+        let layout = Layout { names: columns.0.clone(), required: 2, essential: &[0, 1], prose: None, hint };
+        let mut rows = Rows::open(input, &layout, options)?;
+        let mut findings = Findings { encoding: rows.encoding, ..Findings::default() };
+        let mut notation = Notation::new(options.decimal, ROW_HINT);
+        let mut unmarked = BTreeMap::<String, _>::new();
+        let profile = Profile::default();
+        while let Some(next) = rows.next().transpose() {
+            findings.bad_rows.keep(next.and_then(|(line, [member, points])| {
+                let member = profile.member(&member).map_err(|why| invalid(line, why, ROW_HINT))?;
+                let Some(member) = member.filter(|member| !is_total(member)) else { return Ok(()) };
+                let points = notation.read(line, &points)?;
+                match *unmarked.entry(member.into()).or_insert((line, points)) {
+                    (first, other) if other != points => Err(invalid(
+                        line,
+                        format!("line {first} gives {} other points", quoted(member)),
+                        ROW_HINT,
+                    )),
+                    _ if points.iter().any(|points| points.abs() > MAX_BALANCE) => {
+                        Err(invalid(line, "the member has more than a billion points", hint))
+                    }
+                    _ => Ok(()),
+                }
+            }))?;
+            if unmarked.len() > MAX_MEMBERS {
+                return Err(invalid(1, format!("the file has more than {MAX_MEMBERS} members"), "split it"));
+            }
+        }
+        let mark = findings.bad_rows.keep(notation.mark())?.unwrap_or(0);
+        let members = BTreeMap::from_iter(
+            unmarked.into_iter().map(|(member, (line, both))| (member, (line, both[mark]))),
+        );
+        let shown = members.iter().take(PREVIEW).map(|(member, (line, points))| {
+            format!("line {line}: member {member:?}: {} points", show(*points))
+        });
+        findings.preview.extend(shown);
+        Ok(Self { members, findings })
+    }
+
+    /// Returns the number of members, and the sum of their points.
+    pub fn totals(&self) -> (u64, String) {
+        (self.members.len() as u64, show(self.members.values().map(|(_, points)| points).sum()))
+    }
+
+    /// Records each member's opening balance once. The rows that the ledger rejects are added to `findings`.
+    ///
+    /// # Errors
+    ///
+    /// [`TillError::Invalid`] if the file has a bad row, or [`TillError::Ledger`].
+    pub async fn open(&mut self, till: &Till) -> Result<Recording, TillError> {
+        self.findings.bad_rows.check()?;
+        let mut groups = Vec::new();
+        for (number, &(line, points)) in self.members.iter().filter(|(_, (_, points))| *points != 0) {
+            if points % scale(till) != 0 {
+                return Err(invalid(
+                    line,
+                    format!("{} has more decimals than the merchant's points", show(points)),
+                    "round the balances",
+                ));
+            }
+            let member = till.secret.exact_member(number);
+            let reference = format!("opening-{}", data_encoding::HEXLOWER.encode(&member.0));
+            let change = till::change(member, (points.abs() / scale(till)) as u64, points < 0);
+            groups.push((line as usize, vec![Entry { reference, change }]));
+        }
+        groups.sort_by_key(|(line, _)| *line);
+        let mut recording = Recording::default();
+        for part in groups.chunks(MAX_ENTRIES) {
+            let batch = patiently(|| till.record_groups(part.to_vec())).await;
+            let batch = batch.map_err(|source| TillError::Ledger { line: part[0].0 as u64, source })?;
+            till::add(&mut recording, batch.entries);
+            for (line, code) in batch.rejected {
+                let (reason, hint) = match code {
+                    ENTRY_CONFLICT => (
+                        "the member already has another opening balance".into(),
+                        "record the difference as an award or a refund",
+                    ),
+                    _ => (explain(code), result_code(code).hint),
+                };
+                self.findings.bad_rows.push(BadRow {
+                    line: line as u64,
+                    reason,
+                    hint,
+                    result: Some(code),
+                    reference: "opening".into(),
+                });
+            }
+        }
+        Ok(recording)
+    }
+
+    /// Compares each member's points with the proven points under its number.
+    ///
+    /// # Errors
+    ///
+    /// Fails if no validator responds, or the token may not see the merchant.
+    pub async fn compare(&self, till: &Till) -> Result<Comparison, ChainError> {
+        let asset = till.program.asset;
+        let read = |(number, (_, own)): (String, (u64, i128))| async move {
+            let customer = Customer::Member(till.secret.exact_member(&number));
+            let card = till.chain.card(asset, &customer).await?;
+            Ok::<_, ChainError>((number, own, card, till.chain.pending_points(asset, &customer).await?))
+        };
+        let mut all = stream::iter(self.members.clone()).map(read).buffered(CONCURRENT_READS);
+        let mut comparison = Comparison::default();
+        let mut unlisted = till.program.held;
+        while let Some((member, own, card, pending)) = all.try_next().await? {
+            unlisted = unlisted.saturating_sub(card.balance);
+            match (i128::from(card.balance) + i128::from(pending) - i128::from(card.debt)) * scale(till) {
+                _ if card.account.is_some() => comparison.linked.push(member),
+                ledger if ledger == own => comparison.equal += 1,
+                ledger => {
+                    comparison.differences.push(Difference { member, own: show(own), ledger: show(ledger) })
+                }
+            }
+        }
+        comparison.unlisted = (unlisted > 0).then(|| show(i128::from(unlisted) * scale(till)));
+        Ok(comparison)
+    }
+}

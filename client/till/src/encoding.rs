@@ -1,0 +1,103 @@
+//! Finds the one encoding of a file, and knows when the file has too little text to be sure.
+
+use std::io::{self, BufRead, BufReader, Read};
+use std::str::FromStr;
+
+use chardetng::{EncodingDetector, Iso2022JpDetection, Utf8Detection};
+use encoding_rs::{GBK, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
+
+/// The bytes of lines that the detector reads.
+const SAMPLE: usize = 256 << 10;
+/// With this many different bytes outside ASCII, the detector's result counts as certain.
+const ENOUGH: usize = 24;
+
+/// A character encoding. It is parsed from a name such as `utf-8`, `gbk`, `big5` or `windows-1252`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Encoding(pub(crate) &'static encoding_rs::Encoding);
+
+impl FromStr for Encoding {
+    type Err = &'static str;
+
+    fn from_str(name: &str) -> Result<Self, &'static str> {
+        let name = if name.eq_ignore_ascii_case("cp936") { "gbk" } else { name };
+        let found = encoding_rs::Encoding::for_label_no_replacement(name.as_bytes());
+        found.map(Self).ok_or("write a name such as utf-8, gbk, big5, shift_jis or windows-1252")
+    }
+}
+
+pub(crate) struct Detected {
+    pub(crate) encoding: &'static encoding_rs::Encoding,
+    /// How some text reads in two encodings that both fit.
+    pub(crate) doubt: Option<String>,
+    /// Whether other lines are Chinese in UTF-8.
+    pub(crate) is_mixed: bool,
+}
+
+/// Western text has its accents within words, and single signs between them.
+fn is_western(sample: &[u8]) -> bool {
+    let words = sample.split(|byte| byte.is_ascii() && !byte.is_ascii_alphabetic() || *byte == 0xa0);
+    words.into_iter().all(|word| {
+        word.len() < 2
+            || word.iter().any(u8::is_ascii_lowercase) && word.split(u8::is_ascii).all(|run| run.len() < 3)
+            || word.split(u8::is_ascii).all(|run| run.len() < 2)
+    })
+}
+
+fn weigh(sample: &[u8], has_utf_8: bool) -> Detected {
+    let mut detector = EncodingDetector::new(Iso2022JpDetection::Deny);
+    detector.feed(sample, true);
+    let guess = detector.guess(None, Utf8Detection::Deny);
+    let in_china = detector.guess(Some(b"cn"), Utf8Detection::Deny);
+    let read = |encoding: &'static encoding_rs::Encoding| encoding.decode_without_bom_handling(sample).0;
+    if is_western(sample) && read(guess) == read(WINDOWS_1252) {
+        return Detected { encoding: WINDOWS_1252, doubt: None, is_mixed: false };
+    }
+    let variety = std::collections::BTreeSet::from_iter(sample.iter().filter(|byte| !byte.is_ascii())).len();
+    let encoding = if variety >= ENOUGH { guess } else { in_china };
+    let example = |encoding: &'static encoding_rs::Encoding| {
+        let text = String::from_iter(
+            read(encoding).chars().skip_while(char::is_ascii).take_while(|c| !c.is_ascii()).take(8),
+        );
+        format!("{text:?} in {}", encoding.name())
+    };
+    let other = [guess, WINDOWS_1252].into_iter().find(|other| *other != encoding).unwrap_or(GBK);
+    let doubt = match has_utf_8 {
+        true => Some(format!("some lines are UTF-8, and others have {}", example(encoding))),
+        false => (variety < ENOUGH).then(|| format!("it has {}, or {}", example(encoding), example(other))),
+    };
+    Detected { encoding, doubt, is_mixed: has_utf_8 }
+}
+
+pub(crate) fn detect(input: impl Read) -> io::Result<Detected> {
+    let mut input = BufReader::new(input);
+    let start = input.fill_buf()?;
+    let marked = encoding_rs::Encoding::for_bom(start).map(|(encoding, _)| encoding).or(match start {
+        [1..=255, 0, ..] => Some(UTF_16LE),
+        [0, 1..=255, ..] => Some(UTF_16BE),
+        _ => None,
+    });
+    let mut sample = Vec::new();
+    let mut piece = Vec::new();
+    let mut has_utf_8 = false;
+    while marked.is_none()
+        && sample.len() < SAMPLE
+        && input.by_ref().take(1 << 20).read_to_end(&mut piece)? > 0
+    {
+        let is_end = |byte: &u8| b"\r\n".contains(byte);
+        let is_last = input.fill_buf()?.is_empty();
+        let whole = piece.iter().rposition(is_end).filter(|_| !is_last).map_or(piece.len(), |at| at + 1);
+        for line in piece[..whole].split_inclusive(is_end) {
+            match std::str::from_utf8(line) {
+                // A few GBK characters are valid UTF-8 by chance, but hardly ever as two Chinese ones.
+                Ok(text) => has_utf_8 |= text.matches(|c| ('一'..='龥').contains(&c)).nth(1).is_some(),
+                Err(_) => sample.extend(line),
+            }
+        }
+        piece.drain(..whole);
+    }
+    Ok(if sample.is_empty() {
+        Detected { encoding: marked.unwrap_or(UTF_8), doubt: None, is_mixed: false }
+    } else {
+        weigh(&sample, has_utf_8)
+    })
+}

@@ -1,0 +1,187 @@
+//! Source profiles: how one kind of till names its fields and statuses, and signs its webhooks.
+
+use std::collections::BTreeMap;
+use std::str::FromStr;
+
+use serde::Deserialize;
+
+use crate::error::quoted;
+use crate::rows::folded;
+use crate::sale::{Status, member_number};
+
+const BUILT_IN: [(&str, &str); 4] = [
+    ("default", include_str!("../profiles/default.toml")),
+    ("woocommerce", include_str!("../profiles/woocommerce.toml")),
+    ("shopify", include_str!("../profiles/shopify.toml")),
+    ("square", include_str!("../profiles/square.toml")),
+];
+/// What a spreadsheet shows for a formula that has failed. `#N/A`, a lookup without a result, means no member.
+const BROKEN_CELLS: [&str; 7] = ["#REF!", "#VALUE!", "#NAME?", "#DIV/0!", "#NUM!", "#NULL!", "#ERROR!"];
+
+/// What several rows with one reference mean.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Lines {
+    /// Each row has the amount of one item.
+    Sum,
+    /// Each row has the total of the receipt, or no amount.
+    Once,
+}
+
+impl FromStr for Lines {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, &'static str> {
+        match text {
+            "sum" => Ok(Self::Sum),
+            "once" => Ok(Self::Once),
+            _ => Err("write sum or once"),
+        }
+    }
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct Statuses {
+    paid: Vec<String>,
+    partly_refunded: Vec<String>,
+    refunded: Vec<String>,
+    refund: Vec<String>,
+    void: Vec<String>,
+    unpaid: Vec<String>,
+    /// This also makes the optional columns of a file optional in its header.
+    pub(crate) others_are_paid: bool,
+}
+
+/// Header names. `|` separates alternatives.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct FileFields {
+    pub(crate) lines: Option<Lines>,
+    pub(crate) reference: String,
+    pub(crate) member: String,
+    pub(crate) amount: String,
+    pub(crate) status: Option<String>,
+    #[serde(rename = "type")]
+    pub(crate) kind: Option<String>,
+    pub(crate) refunded: Option<String>,
+    pub(crate) sale: Option<String>,
+}
+
+#[derive(Debug, Clone, Copy, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum TagEncoding {
+    Hex,
+    Base64,
+}
+
+/// Where a request has its HMAC-SHA256.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Signature {
+    pub(crate) header: String,
+    #[serde(default)]
+    pub(crate) prefix: String,
+    pub(crate) encoding: TagEncoding,
+    #[serde(default)]
+    pub(crate) covers_url: bool,
+}
+
+/// Paths in a JSON body. docs/guides/till.md describes each field.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct WebhookFields {
+    pub(crate) signature: Signature,
+    pub(crate) ping: Option<String>,
+    #[serde(default)]
+    pub(crate) only: BTreeMap<String, String>,
+    #[serde(default)]
+    pub(crate) skip: BTreeMap<String, String>,
+    pub(crate) reference: String,
+    pub(crate) member: String,
+    pub(crate) amount: String,
+    pub(crate) minor_units_of: Option<String>,
+    #[serde(default)]
+    pub(crate) decimals: u8,
+    pub(crate) status: Option<String>,
+    pub(crate) refunded: Option<String>,
+    pub(crate) net: Option<String>,
+    pub(crate) sale: Option<String>,
+}
+
+/// How to read one kind of till. It is parsed from TOML.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Profile {
+    #[serde(default)]
+    guests: Vec<String>,
+    #[serde(default)]
+    pub(crate) statuses: Statuses,
+    pub(crate) file: Option<FileFields>,
+    pub(crate) webhook: Option<WebhookFields>,
+}
+
+impl FromStr for Profile {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let mut profile: Self = toml::from_str(text).map_err(|why| why.to_string())?;
+        let Statuses { paid, partly_refunded, refunded, refund, void, unpaid, .. } = &mut profile.statuses;
+        let mut seen = std::collections::BTreeSet::new();
+        for word in [paid, partly_refunded, refunded, refund, void, unpaid].into_iter().flatten() {
+            *word = folded(word);
+            if !seen.insert(word.clone()) {
+                return Err(format!("[statuses] lists {word:?} twice"));
+            }
+        }
+        if profile.webhook.as_ref().is_some_and(|fields| fields.decimals > 9) {
+            return Err("`decimals` is at most 9".into());
+        }
+        Ok(profile)
+    }
+}
+
+impl Default for Profile {
+    #[expect(clippy::expect_used, reason = "the text is a constant, which the tests parse")]
+    fn default() -> Self {
+        BUILT_IN[0].1.parse().expect("the default profile is valid")
+    }
+}
+
+impl Profile {
+    /// Returns the text of the profile `default`, `woocommerce`, `shopify` or `square`.
+    pub fn built_in(name: &str) -> Option<&'static str> {
+        BUILT_IN.into_iter().find(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, text)| text)
+    }
+
+    /// Returns the member number, or `None` for a guest.
+    pub(crate) fn member<'a>(&self, text: &'a str) -> Result<Option<&'a str>, String> {
+        if BROKEN_CELLS.contains(&text) {
+            return Err(format!("the member {} is a spreadsheet's error", quoted(text)));
+        }
+        let is_guest = |number: &str| {
+            number == "#N/A" || self.guests.iter().any(|guest| guest.eq_ignore_ascii_case(number))
+        };
+        Ok(member_number(text)?.filter(|number| !is_guest(number)))
+    }
+
+    /// Returns the meaning of a status, or `None` for an unlisted one that counts as paid.
+    pub(crate) fn status(&self, text: &str) -> Result<Option<Status>, String> {
+        let Statuses { paid, partly_refunded, refunded, refund, void, unpaid, others_are_paid } =
+            &self.statuses;
+        let word = folded(text);
+        let all = [
+            (paid, Status::Paid),
+            (partly_refunded, Status::PartlyRefunded),
+            (refunded, Status::Refunded),
+            (refund, Status::Refund),
+            (void, Status::Void),
+            (unpaid, Status::Unpaid),
+        ];
+        match all.into_iter().find(|(words, _)| words.contains(&word)) {
+            None if !others_are_paid => Err(format!("the profile's [statuses] do not list {}", quoted(text))),
+            found => Ok(found.map(|(_, status)| status)),
+        }
+    }
+}

@@ -1,0 +1,226 @@
+//! Records sales on the ledger. A sale that the ledger rejects does not keep the others from being recorded.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::{StreamExt, TryStreamExt, stream};
+use wmall_chain_api::{KeyFile, MemberSecret};
+use wmall_chain_runtime::payments::MAX_REFERENCE;
+use wmall_chain_runtime::points::{
+    Change, Customer, ENTRY_CONFLICT, Entry, MAX_ENTRIES, MemberId, Program, Recorded,
+};
+use wmall_chain_runtime::{Code, explain};
+use wmall_client::{ChainClient, ChainError, RecordError, Recording};
+
+use crate::sale::{Refund, Sale};
+
+pub(crate) const DAILY_LIMIT: u16 = 804;
+const UNKNOWN_SALE: u16 = 903;
+const ABOVE_SALE: u16 = 904;
+/// The result codes that one entry can cause. Any other concerns the key or the merchant.
+const OF_ONE_ENTRY: [u16; 6] =
+    [ENTRY_CONFLICT, UNKNOWN_SALE, ABOVE_SALE, DAILY_LIMIT, Code::OutOfBounds as u16, Code::Overflow as u16];
+/// Attempts per batch while the chain is unreachable or slow.
+const ATTEMPTS: u32 = 3;
+pub(crate) const CONCURRENT_READS: usize = 4;
+
+/// The means to record a merchant's sales.
+pub struct Till {
+    /// The connection to the ledger.
+    pub chain: Arc<ChainClient>,
+    /// The key of the merchant, or of its till staff.
+    pub key: KeyFile,
+    /// The merchant's points.
+    pub program: Program,
+    /// The secret whose fingerprint is in `program`.
+    pub secret: MemberSecret,
+}
+
+/// The outcome of a batch.
+#[derive(Default)]
+pub(crate) struct Batch {
+    pub(crate) entries: Recording,
+    /// The index of each rejected sale, with its result code.
+    pub(crate) rejected: Vec<(usize, u16)>,
+}
+
+/// Returns the reference of a further entry about a sale.
+fn derived(reference: &str, suffix: &str) -> String {
+    let fits = reference.len() + suffix.len() < MAX_REFERENCE;
+    if fits {
+        format!("{reference}#{suffix}")
+    } else {
+        format!("{}#{suffix}", blake3::hash(reference.as_bytes()))
+    }
+}
+
+/// Whether `next` can join a batch. A refund must first see what the batch does to its sale.
+pub(crate) fn fits<M>(batch: &[Sale<M>], next: &Sale<M>) -> bool {
+    // A sale with a refund can take two entries.
+    let entries = batch.len() + batch.iter().chain([next]).filter(|sale| sale.refund.is_some()).count();
+    entries < MAX_ENTRIES
+        && (next.refund.is_none() || batch.iter().all(|sale| sale.subject() != next.subject()))
+}
+
+pub(crate) fn reason(reference: &str, code: u16) -> String {
+    match code {
+        ENTRY_CONFLICT => {
+            format!("the reference {reference:?} was recorded before with another member or other points")
+        }
+        UNKNOWN_SALE => format!("the refund {reference:?} names a sale that has not been recorded"),
+        _ => format!("{reference:?}: {}", explain(code)),
+    }
+}
+
+/// Repeats a step while the chain is unreachable or slow.
+pub(crate) async fn patiently<T, F: Future<Output = Result<T, RecordError>>>(
+    step: impl Fn() -> F,
+) -> Result<T, RecordError> {
+    use ChainError::{NotProven, Refused, Timeout, Unreachable};
+    for _ in 1..ATTEMPTS {
+        match step().await {
+            Err(RecordError::Chain(NotProven(_) | Refused(_) | Timeout { .. } | Unreachable(_))) => {
+                tokio::time::sleep(Duration::from_secs(1)).await;
+            }
+            result => return result,
+        }
+    }
+    step().await
+}
+
+pub(crate) fn change(member: MemberId, units: u64, is_negative: bool) -> Change {
+    if is_negative {
+        Change::Deduct { member, units }
+    } else {
+        Change::Award { customer: Customer::Member(member), units }
+    }
+}
+
+impl Till {
+    pub(crate) fn hashed(&self, Sale { reference, member, points, refund }: Sale<String>) -> Sale<MemberId> {
+        Sale { reference, member: member.map(|number| self.secret.exact_member(&number)), points, refund }
+    }
+
+    fn units(&self, points: u64) -> u64 {
+        points.saturating_mul(10u64.saturating_pow(self.program.decimals.into()))
+    }
+
+    async fn first_use(&self, reference: &str) -> Result<Option<Recorded>, ChainError> {
+        self.chain.till_entry(&self.program.merchant, reference).await
+    }
+
+    /// Returns the reference for a receipt's award, and the units that it has left if it is recorded. A redemption on
+    /// the same receipt may have taken the receipt's own reference.
+    async fn award_of(&self, receipt: &str) -> Result<(String, Option<u64>), ChainError> {
+        match self.first_use(receipt).await?.map(|first| first.reversible) {
+            Some(None) => {
+                let other = derived(receipt, "earned");
+                let left = self.first_use(&other).await?.and_then(|first| first.reversible);
+                Ok((other, left))
+            }
+            left => Ok((receipt.into(), left.flatten())),
+        }
+    }
+
+    /// Returns the entries that bring the ledger up to date with a sale.
+    async fn plan(&self, sale: &Sale<MemberId>) -> Result<Vec<Entry>, ChainError> {
+        let units = self.units(sale.points.unsigned_abs());
+        let plain = |reference: &str| {
+            let member = sale.member.filter(|_| units > 0);
+            Vec::from_iter(member.map(|member| Entry {
+                reference: reference.into(),
+                change: change(member, units, sale.points < 0),
+            }))
+        };
+        let Some(refund) = &sale.refund else { return Ok(plain(&sale.reference)) };
+        let first_total = derived(sale.subject(), "refunded");
+        let has_totals = self.first_use(&first_total).await?.is_some();
+        let (award, left) = self.award_of(sale.subject()).await?;
+        let reverse = |reference, units| Entry {
+            reference,
+            change: Change::Reverse { sale: award.clone(), units: Some(units) },
+        };
+        Ok(match refund {
+            Refund::Leaves(kept) => {
+                let mut entries = if left.is_none() { plain(&award) } else { Vec::new() };
+                let left = left.unwrap_or(units);
+                // Two writers that have read the same state choose the same reference, so only one of them reverses.
+                let reference = if has_totals {
+                    derived(&sale.reference, &format!("refunded-from-{left}"))
+                } else {
+                    first_total
+                };
+                let excess = left.saturating_sub(self.units(*kept));
+                entries.extend((excess > 0).then(|| reverse(reference, excess)));
+                entries
+            }
+            // A source that reports totals already covers this refund. A guest's sale has earned nothing.
+            Refund::Of { .. } if has_totals || left.is_none() && sale.member.is_none() => Vec::new(),
+            Refund::Of { sale: None, .. } if left.is_none() => plain(&sale.reference),
+            Refund::Of { ordinal, .. } => match self.first_use(&sale.reference).await? {
+                // The refund was imported before without its sale.
+                Some(first) if plain("").iter().any(|entry| entry.content() == first.content) => Vec::new(),
+                _ => vec![reverse(
+                    derived(&sale.reference, &format!("refund{}-{ordinal}", sale.points)),
+                    units,
+                )],
+            },
+        })
+    }
+
+    /// Records sales for which [`fits`] holds.
+    pub(crate) async fn record(&self, sales: &[Sale<MemberId>]) -> Result<Batch, RecordError> {
+        let plans = Vec::from_iter(sales.iter().map(|sale| self.plan(sale)));
+        let plans: Vec<_> = stream::iter(plans).buffered(CONCURRENT_READS).try_collect().await?;
+        let mut batch = self.record_groups(plans.iter().cloned().enumerate().collect()).await?;
+        let mut renamed = Vec::new();
+        for (index, code) in std::mem::take(&mut batch.rejected) {
+            if let (ENTRY_CONFLICT, [entry @ Entry { change: Change::Award { .. }, .. }]) =
+                (code, &plans[index][..])
+                && let (reference, _) = self.award_of(&entry.reference).await?
+                && reference != entry.reference
+            {
+                renamed.push((index, vec![Entry { reference, ..entry.clone() }]));
+            } else {
+                batch.rejected.push((index, code));
+            }
+        }
+        let second = self.record_groups(renamed).await?;
+        add(&mut batch.entries, second.entries);
+        batch.rejected.extend(second.rejected);
+        batch.rejected.sort_unstable();
+        Ok(batch)
+    }
+
+    /// Records each numbered group of entries entirely or not at all. Halving a rejected batch isolates the cause.
+    pub(crate) async fn record_groups(
+        &self,
+        mut groups: Vec<(usize, Vec<Entry>)>,
+    ) -> Result<Batch, RecordError> {
+        groups.retain(|(_, entries)| !entries.is_empty());
+        let mut batch = Batch::default();
+        let mut parts = Vec::from_iter((!groups.is_empty()).then_some(&groups[..]));
+        while let Some(part) = parts.pop() {
+            let entries = Vec::from_iter(part.iter().flat_map(|(_, entries)| entries).cloned());
+            let code = match self.chain.record_entries(&self.key, self.program.merchant, &entries).await {
+                Ok(done) => {
+                    add(&mut batch.entries, done);
+                    continue;
+                }
+                Err(RecordError::Conflict(_)) => ENTRY_CONFLICT,
+                Err(RecordError::Rejected { code, .. }) if OF_ONE_ENTRY.contains(&code) => code,
+                Err(error) => return Err(error),
+            };
+            match part.split_at(part.len() / 2) {
+                ([], [(index, _)]) => batch.rejected.push((*index, code)),
+                (first, second) => parts.extend([second, first]),
+            }
+        }
+        Ok(batch)
+    }
+}
+
+pub(crate) fn add(sum: &mut Recording, more: Recording) {
+    sum.recorded += more.recorded;
+    sum.repeated += more.repeated;
+}

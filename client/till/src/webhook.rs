@@ -1,0 +1,139 @@
+//! Authenticates and reads a till's webhook, as its profile describes it.
+
+use aws_lc_rs::hmac;
+use axum::http::HeaderMap;
+use data_encoding::{BASE64, HEXLOWER_PERMISSIVE};
+use serde_json::Value;
+
+use crate::amount::{Per, plain};
+use crate::profile::{Profile, Signature, TagEncoding, WebhookFields};
+use crate::sale::{Sale, Statement, Status, reference};
+
+/// The currencies of ISO 4217 whose smallest unit is not a hundredth, with their decimals.
+const MINOR_UNITS: [(&str, u32); 2] = [
+    ("BIF CLP DJF GNF ISK JPY KMF KRW PYG RWF UGX VND VUV XAF XOF XPF", 0),
+    ("BHD IQD JOD KWD LYD OMR TND", 3),
+];
+
+/// Returns the values at a path such as `refunds[].total`, where `[]` stands for each item of a list. Null is empty.
+fn texts(body: &Value, path: &str) -> Result<Vec<String>, String> {
+    let mut values = vec![body];
+    for step in path.trim_end_matches('?').split('.') {
+        values = match step.strip_suffix("[]") {
+            Some(list) => values.into_iter().filter_map(|value| value[list].as_array()).flatten().collect(),
+            None => values.into_iter().filter_map(|value| value.get(step)).collect(),
+        };
+    }
+    let text = |value: &Value| match value {
+        Value::String(text) => Ok(text.trim().into()),
+        Value::Null => Ok(String::new()),
+        Value::Number(_) | Value::Bool(_) => Ok(value.to_string()),
+        _ => Err(format!("the field {path:?} must be a string or a number")),
+    };
+    values.into_iter().map(text).collect()
+}
+
+/// Returns the one value at a path. It may be absent if the path ends with `?`.
+fn text(body: &Value, path: &str) -> Result<String, String> {
+    match &texts(body, path)?[..] {
+        [one] => Ok(one.clone()),
+        [] if path.ends_with('?') => Ok(String::new()),
+        _ => Err(format!("the body must be an object whose {path:?} is a string or a number")),
+    }
+}
+
+pub(crate) struct Webhook {
+    profile: Profile,
+    fields: WebhookFields,
+    key: hmac::Key,
+    /// What the signature covers before the body.
+    url: String,
+    per: Per,
+}
+
+impl Webhook {
+    pub(crate) fn new(
+        profile: Profile,
+        secret: &[u8],
+        url: Option<String>,
+        per: Per,
+    ) -> Result<Self, &'static str> {
+        let fields = profile.webhook.clone().ok_or("the profile has no section [webhook]")?;
+        let url = match fields.signature.covers_url {
+            true => url.ok_or("this till signs the URL that it calls; pass that URL as --public-url")?,
+            false => String::new(),
+        };
+        Ok(Self { profile, fields, key: hmac::Key::new(hmac::HMAC_SHA256, secret), url, per })
+    }
+
+    /// Whether this is the unsigned request with which a till tests a new webhook.
+    pub(crate) fn is_ping(&self, body: &[u8]) -> bool {
+        self.fields.ping.as_ref().is_some_and(|start| !start.is_empty() && body.starts_with(start.as_bytes()))
+    }
+
+    pub(crate) fn authenticate(&self, headers: &HeaderMap, body: &[u8]) -> Result<(), String> {
+        let Signature { header, prefix, encoding, covers_url } = &self.fields.signature;
+        let (name, encoding) = match encoding {
+            TagEncoding::Hex => ("HEX", &HEXLOWER_PERMISSIVE),
+            TagEncoding::Base64 => ("BASE64", &BASE64),
+        };
+        let tag = headers
+            .get(header)
+            .and_then(|value| encoding.decode(value.as_bytes().strip_prefix(prefix.as_bytes())?).ok());
+        tag.and_then(|tag| hmac::verify(&self.key, &[self.url.as_bytes(), body].concat(), &tag).ok()).ok_or_else(|| {
+            let url = if *covers_url { "the connector's --public-url and " } else { "" };
+            format!("send `{header}: {prefix}{name}` with the HMAC-SHA256 of {url}the body, or run the connector with this till's --profile")
+        })
+    }
+
+    /// Sums the amounts at a path, if there are any.
+    fn sum(&self, body: &Value, path: Option<&String>) -> Result<Option<i128>, String> {
+        let Some(path) = path else { return Ok(None) };
+        let decimals = match &self.fields.minor_units_of {
+            Some(path) => {
+                let currency = text(body, path)?.to_uppercase();
+                MINOR_UNITS
+                    .iter()
+                    .find(|(all, _)| all.split(' ').any(|code| code == currency))
+                    .map_or(2, |known| known.1)
+            }
+            None => self.fields.decimals.into(),
+        };
+        texts(body, path)?.iter().filter(|text| !text.is_empty()).try_fold(None, |sum, text| {
+            let amount = plain(text)
+                .ok_or_else(|| format!("{path:?} must be a number with a decimal point, such as 12.50"))?;
+            Ok(Some(sum.unwrap_or(0) + amount / 10i128.pow(decimals)))
+        })
+    }
+
+    /// Returns the sale in a request, or `None` if it cannot affect any points.
+    pub(crate) fn parse(&self, body: &[u8]) -> Result<Option<Sale<String>>, String> {
+        let fields = &self.fields;
+        let body = &serde_json::from_slice(body).map_err(|error| format!("the body is not JSON: {error}"))?;
+        let holds =
+            |(path, value): (&String, &String)| texts(body, path).is_ok_and(|found| found.contains(value));
+        if !fields.only.iter().all(holds) || fields.skip.iter().any(holds) {
+            return Ok(None);
+        }
+        let amount = self
+            .sum(body, Some(&fields.amount))?
+            .ok_or_else(|| format!("the body has no amount in {:?}", fields.amount))?;
+        let beyond_net = self.sum(body, fields.net.as_ref())?.map(|net| (amount - net).max(0));
+        let status =
+            fields.status.as_ref().map(|path| self.profile.status(&text(body, path)?)).transpose()?;
+        let sale =
+            fields.sale.as_ref().map(|path| texts(body, path)).transpose()?.unwrap_or_default().concat();
+        let says = Statement {
+            reference: reference(&text(body, &fields.reference)?)?.into(),
+            member: self.profile.member(&text(body, &fields.member)?)?.map(Into::into),
+            status: status.flatten().unwrap_or(Status::Paid),
+            amount,
+            refunded: self.sum(body, fields.refunded.as_ref())?.or(beyond_net).unwrap_or(0),
+            sale: (!sale.is_empty()).then(|| reference(&sale)).transpose()?.map(Into::into),
+        };
+        if says.member.is_none() && !says.is_refund() {
+            return Ok(None);
+        }
+        Ok(Some(says.into_sale(self.per)?).filter(Sale::has_effect))
+    }
+}

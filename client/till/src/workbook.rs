@@ -1,0 +1,93 @@
+//! Converts one sheet of an xlsx workbook to CSV, with one line per row.
+
+use std::fs::File;
+use std::io::{self, BufReader, BufWriter, Read, Write};
+
+use calamine::{DataRef, Reader, SheetVisible, Xlsx};
+
+use crate::error::{TillError, invalid};
+
+/// Limit of a workbook's unpacked size. The library keeps its texts in memory.
+const MAX_UNPACKED: u64 = 256 << 20;
+const MAX_ROWS: u32 = 1 << 20;
+const MAX_COLUMNS: usize = 16_384;
+/// Stands for a line break within a cell.
+pub(crate) const BREAK: &str = "\u{2028}";
+
+fn unreadable(why: impl std::fmt::Display) -> TillError {
+    invalid(1, format!("this is not a readable xlsx workbook: {why}"), "save it again as xlsx or CSV")
+}
+
+fn too_large() -> TillError {
+    invalid(1, "the workbook unpacks to more than 256 MiB", "save it as CSV")
+}
+
+/// Writes a number with the 15 digits that a spreadsheet keeps, and so that its point cannot separate thousands.
+fn number(value: f64) -> String {
+    if value.abs() >= 1e15 {
+        return format!("{value:E}").replace('E', "E+");
+    }
+    let text = format!("{value:.14e}").parse().unwrap_or(value).to_string();
+    if text.split_once('.').is_some_and(|(_, fraction)| fraction.len() == 3) { text + "0" } else { text }
+}
+
+fn text(cell: &DataRef<'_>) -> String {
+    match cell {
+        DataRef::Float(value) => number(*value),
+        // The control character keeps a date from passing as a number or an id.
+        DataRef::DateTime(date) => format!("a date\u{1}{}", date.as_f64()),
+        other => {
+            calamine::Data::from(other.clone()).to_string().replace("\r\n", "\n").replace(['\r', '\n'], BREAK)
+        }
+    }
+}
+
+fn check_size(file: &File) -> Result<(), TillError> {
+    let mut archive = zip::ZipArchive::new(file).map_err(unreadable)?;
+    let mut left = MAX_UNPACKED;
+    for index in 0..archive.len() {
+        let mut part = archive.by_index(index).map_err(unreadable)?.take(left);
+        left -= io::copy(&mut part, &mut io::sink()).map_err(unreadable)?;
+    }
+    if left == 0 { Err(too_large()) } else { Ok(()) }
+}
+
+/// Without `sheet`, exactly one visible sheet must have cells.
+pub(crate) fn to_csv(file: File, sheet: Option<&str>) -> Result<File, TillError> {
+    check_size(&file)?;
+    let mut workbook = Xlsx::new(BufReader::new(file)).map_err(unreadable)?;
+    let visible = workbook.sheets_metadata().iter().filter(|found| found.visible == SheetVisible::Visible);
+    let mut names = Vec::from_iter(visible.map(|found| found.name.clone()));
+    names.retain(|name| {
+        workbook.worksheet_cells_reader(name).is_ok_and(|mut cells| !matches!(cells.next_cell(), Ok(None)))
+    });
+    let Some(name) = names.iter().find(|name| sheet.map_or(names.len() == 1, |sheet| sheet == *name)) else {
+        return Err(invalid(
+            1,
+            format!("the workbook has data in the sheets {names:?}"),
+            "choose one with --sheet",
+        ));
+    };
+    let mut cells = workbook.worksheet_cells_reader(name).map_err(unreadable)?;
+    let mut out = BufWriter::new(tempfile::tempfile()?);
+    let mut at = (0, 0);
+    let mut written = 0;
+    while let Some(cell) = cells.next_cell().map_err(unreadable)? {
+        let (row, column) = cell.get_position();
+        if (row, column) < at || row >= MAX_ROWS || column as usize >= MAX_COLUMNS {
+            return Err(unreadable("its cells are out of order"));
+        }
+        let value = text(cell.get_value()).replace('"', "\"\"");
+        if value.is_empty() {
+            continue;
+        }
+        let commas = ",".repeat((column - if row == at.0 { at.1 } else { 0 }) as usize);
+        write!(out, "{}{commas}\"{value}\"", "\n".repeat((row - at.0) as usize))?;
+        at = (row, column);
+        written += (commas.len() + value.len()) as u64;
+        if written > MAX_UNPACKED {
+            return Err(too_large());
+        }
+    }
+    Ok(out.into_inner().map_err(io::IntoInnerError::into_error)?)
+}
