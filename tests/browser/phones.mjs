@@ -51,6 +51,11 @@ async function earn(customer, till) {
   await customer.inspect("collected");
   await till.tap("Next customer");
   await till.tap("Award points", { amount: "100" });
+  const voucher = await till.code();
+  await till.page.reload();
+  await till.approve("Unlock");
+  await till.tap("Finish");
+  assert.equal(await till.code(), voucher);
   await customer.scan(till);
   await customer.sees(points(customer, 100));
   await customer.tab("Me");

@@ -25,10 +25,12 @@ for (const [line, expected] of [
   ["credit #2 1.50", /^credited before/],
   ["credit #2 9", /^failed: not_found/],
   ["award #3 40 '#", /^awarded/],
-  ["redeem #4 15 #", /^redeemed/],
+  ["redeem #3 15 #", /^redeemed/],
   ["member #", /^25$/],
+  ["restore #3", /^restored/],
+  ["restore #3", /^restored/],
   ["refund #5 #3", /^refunded/],
-  ["close", /^paid 1.5000, awarded 540, redeemed 15, reversed 40, credited 150$/],
+  ["close", /^paid 1.5000, awarded 540, redeemed 15, reversed 40, credited 165$/],
 ]) {
   assert.match(await type(line), expected, line);
 }

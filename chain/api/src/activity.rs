@@ -14,7 +14,7 @@ use crate::views::PlaceView;
 pub enum Feed {
     /// The transactions and scheduled actions that concern this account, with its balances.
     Account(Hex),
-    /// Those that issued or burnt units of this asset, with its supply as the balance.
+    /// Those that issued or burnt units of this asset or moved them through POINT's basket, with its supply as the balance.
     Supply(u32),
     /// The transactions that posted a rate or a fee mode for this asset.
     Rates(u32),

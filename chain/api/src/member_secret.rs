@@ -53,9 +53,11 @@ impl MemberSecret {
 
 /// Removes what spreadsheets add to a member number or a reference: `1001.0`, `'1001` and `="1001"` are all `1001`.
 pub fn normalise_id(text: &str) -> &str {
-    let text = text.trim();
+    // Files add byte order marks, and barcode scanners add separators.
+    let is_padding = |c: char| c.is_whitespace() || matches!(c, '\u{feff}' | '\u{1c}'..='\u{1f}');
+    let text = text.trim_matches(is_padding);
     let text = text.strip_prefix("=\"").and_then(|rest| rest.strip_suffix('"')).unwrap_or(text);
-    let text = text.strip_prefix('\'').unwrap_or(text).trim();
+    let text = text.strip_prefix('\'').unwrap_or(text).trim_matches(is_padding);
     let is_whole = |(whole, zeros): &(&str, &str)| {
         !whole.is_empty() && whole.bytes().all(|byte| byte.is_ascii_digit()) && ["0", "00"].contains(zeros)
     };

@@ -16,6 +16,14 @@ pub(super) const AFTER_SCHEDULED: u32 = 1 << 31;
 /// Net changes by asset, negative for a debit.
 pub(super) type Deltas = BTreeMap<AssetId, i128>;
 
+/// Returns the asset that an event moves into or out of POINT's basket.
+pub(crate) fn basket_move(event: &LedgerEvent) -> Option<AssetId> {
+    static BASKET: std::sync::LazyLock<AccountId> =
+        std::sync::LazyLock::new(wmall_chain_runtime::reserve::basket_account);
+    let LedgerEvent::Transfer { asset, from, to, .. } = *event else { return None };
+    [from, to].contains(&BASKET).then_some(asset)
+}
+
 pub(super) fn prefix(feed: Feed) -> Vec<u8> {
     match feed {
         Feed::Account(id) => [&b"M"[..], &AccountId(id.0).prefix()].concat(),
@@ -38,6 +46,9 @@ pub(super) fn entries<'a>(
     let of = |account: AccountId| Feed::Account(account.into());
     let mut all: BTreeMap<_, _> = accounts.map(|account| (prefix(of(*account)), Deltas::new())).collect();
     for event in receipt.ledger_events() {
+        if let Some(asset) = basket_move(&event) {
+            all.entry(prefix(Feed::Supply(asset.0))).or_default();
+        }
         let (asset, units, sides) = match event {
             LedgerEvent::Transfer { asset, from, to, units } => (asset, units, [(of(from), -1), (of(to), 1)]),
             LedgerEvent::Fee { asset, from, units } => (asset, units, [(of(from), -1), (of(fee_pot()), 1)]),

@@ -1,7 +1,7 @@
 //! The optional index of transactions by id, account and topic, and the mall's search index. Both can be deleted.
 
 mod activity;
-mod feeds;
+pub(crate) mod feeds;
 mod history;
 mod holders;
 mod refill;

@@ -6,6 +6,7 @@
 
 use std::ops::Range;
 use std::path::Path;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, PoisonError};
 
 use bincode::{Decode, Encode};
@@ -41,6 +42,8 @@ const SCHEDULED: u8 = b's';
 const BLOCKS: &[u8] = b"C";
 /// The prefix of the accounts that have received an asset. These entries outlast their blocks.
 const RECIPIENTS: u8 = b'H';
+/// The key of the first block whose recipients are indexed. Release 0.2.0 indexed none.
+const RECIPIENTS_FROM: &[u8] = b"h";
 /// The account prefix and range key of format 2, which indexed accounts by their whole id. A release that
 /// finds no range under its own key rebuilds the index.
 const LEGACY_ACCOUNTS: u8 = b'a';
@@ -59,6 +62,8 @@ pub(crate) struct Index {
     blocks: watch::Sender<(u64, u64)>,
     /// Held while the range of blocks changes, at either end.
     writing: Mutex<()>,
+    /// The blocks below this one are indexed again.
+    recipients_from: AtomicU64,
 }
 
 fn failed(error: &dyn std::fmt::Display) -> StateError {
@@ -181,7 +186,10 @@ impl Index {
         let known = store.get(BLOCKS).map_err(|e| failed(&e))?;
         let blocks = known.and_then(|bytes| decode(&bytes).ok()).filter(|(first, next)| first <= next);
         let blocks = blocks.unwrap_or((1, 1));
+        let recipients_from =
+            store.get(RECIPIENTS_FROM).map_err(|e| failed(&e))?.and_then(|bytes| decode(&bytes).ok());
         Ok(Self {
+            recipients_from: recipients_from.unwrap_or(blocks.1).into(),
             store: Box::new(store),
             max,
             blocks: watch::Sender::new(blocks),
@@ -245,18 +253,23 @@ impl Index {
             changes.extend(entries(&block)?.into_iter().map(|(key, value)| (key, Some(value))));
         }
         changes.insert(BLOCKS.to_vec(), Some(encode(&(first, end))));
+        changes.insert(RECIPIENTS_FROM.to_vec(), Some(encode(&self.recipients_from.load(Relaxed))));
         self.blocks.send_replace((first, next));
         self.store.apply(&changes).map_err(|e| failed(&e))?;
         self.blocks.send_replace((first, end));
         Ok(())
     }
 
-    /// Returns the blocks below the first indexed one that the index should also have.
-    pub(crate) fn lacking(&self, executed: u64) -> Range<u64> {
-        (executed + 1).saturating_sub(self.max).max(1)..self.first()
+    fn first_complete(&self) -> u64 {
+        self.first().max(self.recipients_from.load(Relaxed))
     }
 
-    /// Indexes the consecutive blocks of `heights`, which end right before the first indexed block. Readers see
+    /// Returns the blocks below the first completely indexed one that the index should also have.
+    pub(crate) fn lacking(&self, executed: u64) -> Range<u64> {
+        (executed + 1).saturating_sub(self.max).max(1)..self.first_complete()
+    }
+
+    /// Indexes the consecutive blocks of `heights`, which end where [`Self::lacking`] does. Readers see
     /// none of them until all are indexed.
     pub(crate) fn prepend(
         &self,
@@ -265,7 +278,7 @@ impl Index {
     ) -> Result<(), StateError> {
         let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
         let (first, next) = *self.blocks.borrow();
-        if heights.end != first {
+        if heights.end != self.first_complete() {
             return Ok(());
         }
         for height in heights.clone() {
@@ -274,9 +287,14 @@ impl Index {
             let changes = entries(&block)?.into_iter().map(|(key, value)| (key, Some(value)));
             self.store.apply(&changes.collect()).map_err(|e| failed(&e))?;
         }
-        let range = Changes::from([(BLOCKS.to_vec(), Some(encode(&(heights.start, next))))]);
+        let first = first.min(heights.start);
+        let range = Changes::from([
+            (BLOCKS.to_vec(), Some(encode(&(first, next)))),
+            (RECIPIENTS_FROM.to_vec(), Some(encode(&heights.start))),
+        ]);
         self.store.apply(&range).map_err(|e| failed(&e))?;
-        self.blocks.send_replace((heights.start, next));
+        self.recipients_from.store(heights.start, Relaxed);
+        self.blocks.send_replace((first, next));
         Ok(())
     }
 
@@ -475,8 +493,13 @@ mod tests {
             assert!(index.places(&account, (PlaceView::default(), 290), 7).is_err(), "the first are gone");
             assert_eq!(index.place(&all[250].receipts[0].id).map(|place| place.height), Some(251));
             assert_eq!(index.place(&all[150].receipts[0].id), None);
-            // Each block has an id, an account, a feed and a topic entry. One more key holds the range.
-            assert_eq!(index.store.scan(&[], None, usize::MAX).unwrap().len(), 4 * 100 + 1);
+            // Each block has an id, an account, a feed and a topic entry. Two more keys hold the ranges.
+            assert_eq!(index.store.scan(&[], None, usize::MAX).unwrap().len(), 4 * 100 + 2);
+            assert!(index.lacking(300).is_empty());
+            // An index without recipients is filled again, and stays readable meanwhile.
+            index.recipients_from.store(301, Relaxed);
+            index.prepend(291..301, all[290..].iter().cloned().map(Ok)).unwrap();
+            assert_eq!((index.lacking(300), index.first()), (201..291, 201));
         }
         // Simulate a snapshot restore while the index lags: the log starts far beyond the height that the
         // indexing task last saw.

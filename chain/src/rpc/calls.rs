@@ -24,7 +24,8 @@ use crate::index::ReceiptPosition;
 use crate::mempool::Source;
 use crate::storage::state::LedgerState;
 
-const SEARCH_WAIT: Duration = Duration::from_secs(10);
+/// A waiting search holds a turn that other queries need.
+const SEARCH_WAIT: Duration = Duration::from_secs(1);
 const MAX_WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 fn check_operator(asked: &Extensions) -> RpcResult<()> {

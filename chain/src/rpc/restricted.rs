@@ -305,9 +305,18 @@ impl ChainApiServer for Restricted {
         for entry in &mut page.entries {
             if let Some(mut part) = self.part_of(entry.transaction.as_ref(), Some(&entry.receipt)) {
                 // A merchant sees who has sold its points, also as a part of a payment elsewhere.
-                let mut burns = decode::<Receipt>(&entry.receipt.0).map_err(rejected)?.events;
-                burns.retain(|event| !part.events.contains(event) && matches!(LedgerEvent::of(event), Some(LedgerEvent::Burn { asset, .. }) if of == Feed::Supply(asset.0)));
-                part.events.extend(burns);
+                let converted = |event| match event {
+                    LedgerEvent::Burn { asset, .. } => Some(asset),
+                    _ => crate::index::feeds::basket_move(&event),
+                };
+                let mut sales = decode::<Receipt>(&entry.receipt.0).map_err(rejected)?.events;
+                sales.retain(|event| {
+                    !part.events.contains(event)
+                        && LedgerEvent::of(event)
+                            .and_then(converted)
+                            .is_some_and(|asset| of == Feed::Supply(asset.0))
+                });
+                part.events.extend(sales);
                 (entry.transaction, entry.receipt) = (None, Bytes(encode(&part)));
             }
         }

@@ -68,6 +68,7 @@ impl Explorer {
         options: ExplorerOptions,
     ) -> io::Result<Self> {
         let ExplorerOptions { listen, tls, url, auditors } = options;
+        wmall_runtime::files::raise_limit();
         let listener = Bounded::bind(listen, tls.as_ref(), CONNECTIONS).await?;
         let (address, scheme) =
             (listener.local_addr()?.address, if tls.is_some() { "https" } else { "http" });

@@ -18,7 +18,7 @@ use crate::error::{PageError, Result, invalid, unavailable};
 use crate::language::{self, tr};
 
 /// The number of connections, and the lifetime of each.
-pub(crate) const CONNECTIONS: (usize, Duration) = (256, Duration::from_secs(600));
+pub(crate) const CONNECTIONS: (usize, Duration) = (2048, Duration::from_secs(600));
 /// Number of requests that are served concurrently. Others wait, within [`TIMEOUT`].
 const CONCURRENT: usize = 16;
 const TIMEOUT: Duration = Duration::from_secs(45);

@@ -284,7 +284,13 @@ export function Code({ text }: { text: string }): VNode {
   const rows = encodeQR(text, "raw", { border: 4 });
   const path = rows.flatMap((row, y) => row.map((isDark, x) => (isDark ? `M${x} ${y}h1v1h-1z` : ""))).join("");
   return (
-    <svg class="qr" viewBox={`0 0 ${rows.length} ${rows.length}`} role="img" aria-label={t("QR code")}>
+    <svg
+      onClick={() => navigator.clipboard.writeText(text)}
+      class="qr"
+      viewBox={`0 0 ${rows.length} ${rows.length}`}
+      role="img"
+      aria-label={t("QR code")}
+    >
       <desc>{text}</desc>
       <path d={path} />
     </svg>

@@ -1,6 +1,7 @@
 /** Every text of the app in Simplified Chinese. A text that is missing here does not compile. */
 
 export const CHINESE = {
+  "A card's redemption": "会员卡兑换",
   "A guardian finds it under Me, Guardians.": "监护人可在“我的 - 监护人”中找到。",
   "A payment": "收款退款",
   "A product is sold out, or has too few left.": "商品已售罄或库存不足。",
@@ -20,6 +21,7 @@ export const CHINESE = {
   "Amount paid": "实付数额",
   "Amount": "数额",
   "An award": "扣回积分",
+  "An interrupted entry": "有一笔记录被中断",
   "Any change stays in your wallet as POINT.": "找零将以 POINT 留在钱包中。",
   "Ask an arbiter": "申请仲裁",
   "Ask my guardians": "请监护人协助",
@@ -75,6 +77,7 @@ export const CHINESE = {
   "Expired and refunded": "已超时退款",
   "Expired without payment": "已过期，未付款",
   "Fewer": "减少",
+  "Finish": "完成此笔",
   "Friends and shops scan it to give you points.": "朋友或店铺扫码即可给您积分。",
   "From an order": "订单入账",
   "From {0}": "来自 {0}",
@@ -210,6 +213,7 @@ export const CHINESE = {
   "The passkey did not work.": "通行密钥验证未成功。",
   "The passphrase is wrong.": "密码不正确。",
   "The phone that showed this code gets the whole wallet. Agree only if its owner asks you in person.": "出示此码的手机将获得整个钱包。请仅在钱包主人当面请求时同意。",
+  "The points wait for the return period, or repay an earlier refund.": "这些积分将在退货期结束后到账，或用于抵扣此前的退款。",
   "The price has changed. Check it and try again.": "价格已变动，请确认后重试。",
   "The provider gives you this code when you tell it your bank details.": "向机构登记收款账户后获得。",
   "The return period has ended.": "已超过退货期限。",
@@ -242,7 +246,9 @@ export const CHINESE = {
   "This member's points go to a wallet. Redeem them under Charge.": "该会员的积分存入钱包，请在“收款”页抵用。",
   "This page needs HTTPS.": "此页面需要通过 HTTPS 访问。",
   "This passkey cannot restore a wallet. Use your recovery phrase.": "该通行密钥无法恢复钱包，请使用助记词。",
+  "This payment was refunded before. To give more, award points.": "这笔付款已退过款。如需多退，请发放积分。",
   "This provider cannot pay out that much.": "该机构暂时无法支付此金额。",
+  "This receipt already had this code. It can be collected once.": "该小票已生成过此码，只能领取一次。",
   "This receipt has fewer points left.": "超出该单剩余的积分。",
   "This receipt number was used for something else.": "该单号已用于其他交易。",
   "This service cannot pass on delivery addresses.": "本服务暂不支持提交收货地址。",

@@ -30,6 +30,9 @@ async function run([command, receipt, value, member]: string[]): Promise<string>
     case "refund":
       await till.refund(receipt, value);
       return "refunded";
+    case "restore":
+      await till.refundRedemption(receipt);
+      return "restored";
     case "credit":
       return (await till.refundPayment(till.bill(receipt, parseAmount(value, 4)))) ? "credited" : "credited before";
     case "close": {

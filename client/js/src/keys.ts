@@ -129,7 +129,8 @@ export class MemberSecret {
 
   /** Returns what the chain sees of a member number. As in imports, `1001.0`, `'1001` and `="1001"` are all `1001`. */
   member(number: string): Uint8Array {
-    const trim = (text: string): string => text.replace(/^\p{White_Space}+|\p{White_Space}+$/gu, "");
+    const padding = "[\\s\x85\x1c-\x1f]+";
+    const trim = (text: string): string => text.replace(new RegExp(`^${padding}|${padding}$`, "g"), "");
     const bare = trim(trim(number).replace(/^="(.*)"$/s, "$1").replace(/^'/, ""));
     return this.exactMember(bare.replace(/^(\d+)[.,]00?$/, "$1"));
   }

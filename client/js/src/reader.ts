@@ -144,7 +144,8 @@ export class Reader {
     return this.network.inquire(async (peer) => {
       const { height, final_height, stalled_ms, connected, validators } = peer.status;
       const isIdle = height === final_height && !stalled_ms && 3 * connected > 2 * validators;
-      return (isIdle && this.now() > ms + 30_000) || (await peer.checkpoint(await peer.validator.call("checkpoint", [null]))).time > ms;
+      if (isIdle && (peer.validator.clockMs || this.now()) > ms + 25_000) return true;
+      return (await peer.checkpoint(await peer.validator.call("checkpoint", [null]))).time > ms;
     });
   }
 

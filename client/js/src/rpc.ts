@@ -94,6 +94,8 @@ function isHttp(url: string): boolean {
 /** The RPC endpoint of a validator. */
 export class Validator {
   readonly address: string;
+  /** Its clock at its last response, rounded down to a second. NaN if it has not sent one. */
+  clockMs = NaN;
   readonly #url: string;
   readonly #headers: Record<string, string> = { "content-type": "application/json" };
 
@@ -118,6 +120,7 @@ export class Validator {
     try {
       const signal = AbortSignal.timeout(timeoutMs);
       const response = await this.transport.fetch(this.#url, { method: "POST", headers: this.#headers, body, signal, redirect: "error" });
+      this.clockMs = Date.parse(response.headers.get("date") ?? "");
       const text = await readBounded(response);
       if (response.status === 401) throw new WmallError("denied", `${this.address} rejected this client's access token`);
       if (response.status !== 200) throw new Error(`HTTP status ${response.status}`);

@@ -14,6 +14,8 @@ import { sleep } from "./rpc.js";
 const GRACE_MS = 30_000;
 const MAX_PAGES = 1000;
 const CREDIT = "credit:";
+/** Leaves the reference itself to an award on the same receipt. */
+const REDEEMED = "#redeemed";
 
 /** `paid` is in units of POINT, and the others in units of the shop's points. `credited` are refunds of bills. */
 export type TillKind = "paid" | "awarded" | "redeemed" | "reversed" | "credited";
@@ -53,7 +55,8 @@ function entriesOf({ action, events, timeMs, result, isRepeat }: Executed, merch
     const outcome = outcomes[index];
     const kind =
       "award" in change ? (reference.startsWith(CREDIT) ? "credited" : "awarded") : "redeem" in change ? "redeemed" : "reversed";
-    return "recorded" in outcome ? [{ kind, reference, units: outcome.recorded.units, timeMs }] : [];
+    const receipt = reference.endsWith(REDEEMED) ? reference.slice(0, -REDEEMED.length) : reference;
+    return "recorded" in outcome ? [{ kind, reference: receipt, units: outcome.recorded.units, timeMs }] : [];
   });
 }
 
@@ -89,7 +92,8 @@ export class Till {
       signal?.throwIfAborted();
       const isOver = this.chain.now() > bill.untilMs + GRACE_MS;
       try {
-        if (isOver && !(await this.chain.hasPassed(bill.untilMs))) throw new WmallError("timeout", "the chain has stalled");
+        if (isOver && !(await this.chain.hasPassed(bill.untilMs)))
+          throw new WmallError("timeout", "the chain has stalled, or this clock is fast");
         const payment = await this.chain.billPayment(bill);
         if (payment || isOver) return payment;
       } catch (error) {
@@ -123,9 +127,22 @@ export class Till {
 
   /** Spends points under a member number. A wallet redeems by paying a bill `inPoints`. */
   async redeem(reference: string, units: bigint, member: string): Promise<Executed> {
-    return this.record(reference, {
+    return this.record(reference + REDEEMED, {
       redeem: { member: await this.chain.member(this.program.asset, member, this.secret), units },
     });
+  }
+
+  /** Gives back all points that `redeem` has spent under this reference. */
+  async refundRedemption(receipt: string): Promise<Executed> {
+    const { merchant } = this.program;
+    const reference = receipt + REDEEMED;
+    const first = (await this.chain.query("points", { entry: { merchant, reference } })) as { transaction: string } | null;
+    const { action, result } = first ? await this.chain.transaction(first.transaction) : {};
+    const record = result === 0 && action && "points" in action && "record" in action.points ? action.points.record : null;
+    const change = record?.merchant === merchant && record.entries.find((entry) => entry.reference === reference)?.change;
+    if (!change || !("redeem" in change)) throw new WmallError("not_found", "no redemption has this reference");
+    const { member, units } = change.redeem;
+    return this.record(CREDIT + reference, { award: { customer: { member }, units } });
   }
 
   /** Takes back points that `sale` has awarded, by default all that remain. */

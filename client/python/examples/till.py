@@ -34,6 +34,9 @@ for line in sys.stdin:
             case ["refund", receipt, sale]:
                 till.refund(receipt, sale)
                 print("refunded")
+            case ["restore", receipt]:
+                till.refund_redemption(receipt)
+                print("restored")
             case ["credit", receipt, amount]:
                 done = till.refund_payment(till.bill(receipt, parse_amount(amount, 4)))
                 print("credited" if done else "credited before")

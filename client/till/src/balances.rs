@@ -7,9 +7,9 @@ use std::str::FromStr;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use schemars::JsonSchema;
 use serde::Serialize;
-use wmall_chain_runtime::points::{Customer, ENTRY_CONFLICT, Entry, MAX_ENTRIES};
+use wmall_chain_runtime::points::{Change, Customer, ENTRY_CONFLICT, Entry, MAX_ENTRIES, MemberId};
 use wmall_chain_runtime::{explain, result_code};
-use wmall_client::{ChainError, Recording};
+use wmall_client::{ChainError, RecordError, Recording};
 
 use crate::amount::show;
 use crate::error::{BadRow, TillError, invalid, quoted};
@@ -76,6 +76,26 @@ pub struct Balances {
 /// Returns the value of one unit of the merchant's points, with nine decimals.
 fn scale(till: &Till) -> i128 {
     10i128.pow(9u32.saturating_sub(till.program.decimals.into()))
+}
+
+/// The references of opening balances depend on the member secret, so under another secret they would count again. An
+/// award to the secret's fingerprint, which is reversed immediately, conflicts with that of any other secret.
+async fn bind_secret(till: &Till) -> Result<(), TillError> {
+    let marker = MemberId(till.secret.fingerprint().first_chunk().copied().unwrap_or_default());
+    let sale = String::from("opening#secret");
+    let entries = [
+        Entry { reference: sale.clone(), change: till::change(marker, 1, false) },
+        Entry { reference: format!("{sale}-reversed"), change: Change::Reverse { sale, units: Some(1) } },
+    ];
+    match patiently(|| till.chain.record_entries(&till.key, till.program.merchant, &entries)).await {
+        Ok(_) => Ok(()),
+        Err(RecordError::Conflict(_)) => Err(invalid(
+            1,
+            "opening balances were imported under an earlier member secret, and could count twice",
+            "find what is missing with `wmall points connector compare`, and record it with `wmall points import`",
+        )),
+        Err(source) => Err(TillError::Ledger { line: 1, source }),
+    }
 }
 
 impl Balances {
@@ -155,6 +175,7 @@ impl Balances {
             groups.push((line as usize, vec![Entry { reference, change }]));
         }
         groups.sort_by_key(|(line, _)| *line);
+        bind_secret(till).await?;
         let mut recording = Recording::default();
         for part in groups.chunks(MAX_ENTRIES) {
             let batch = patiently(|| till.record_groups(part.to_vec())).await;

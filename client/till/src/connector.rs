@@ -102,7 +102,8 @@ impl Shared {
             let count = (0..waiting.len())
                 .take_while(|at| !is_postponed(&&waiting[*at]) && till::fits(&waiting[..*at], &waiting[*at]))
                 .count();
-            let rejected = BTreeMap::from_iter(self.till.record(&waiting[..count]).await?.rejected);
+            let batch = self.till.record(&waiting[..count]).await?;
+            let rejected = BTreeMap::from_iter(batch.rejected);
             let kept_before = kept;
             for (index, sale) in waiting[..count].iter().enumerate() {
                 match rejected.get(&index) {
@@ -113,6 +114,9 @@ impl Shared {
                     Some(code) => {
                         let reason = till::reason(&sale.reference, *code);
                         queue::with(&self.queue, move |queue| queue.reject(kept, &reason)).await?;
+                    }
+                    None if batch.skipped.contains(&index) => {
+                        queue::with(&self.queue, move |queue| queue.reject(kept, till::SKIPPED)).await?;
                     }
                     None => queue::with(&self.queue, move |queue| queue.remove(kept)).await?,
                 }

@@ -11,7 +11,7 @@ use crate::error::{BadRow, BadRows, TillError, invalid, quoted};
 use crate::findings::{Findings, PREVIEW, Totals};
 use crate::notation::Notation;
 use crate::profile::{FileFields, Lines, Profile};
-use crate::receipts::{self, Placed, Row};
+use crate::receipts::{self, Overlaps, Placed, Row};
 use crate::repeats::{Groups, Spool};
 use crate::rows::{Columns, Layout, Rows, UNUSED, folded, is_total};
 use crate::sale::{Refund, Statement, Status, id, reference};
@@ -256,6 +256,7 @@ impl Export {
             Ok(())
         })?;
         let mut ordered = Groups::new()?;
+        let mut overlaps = Overlaps::new()?;
         references.for_each(|rows| {
             let rows = Vec::from_iter(rows.iter().map(|(_, row)| row));
             let Some(found) = findings.bad_rows.keep(receipts::sales(&rows, lines, per))? else {
@@ -266,12 +267,19 @@ impl Export {
                 count if lines.is_none() => totals.duplicates += (rows.len() - count) as u64,
                 _ => {}
             }
-            for placed in found {
+            if let Some(first @ (_, _, sale)) = found.first() {
+overlaps.push(first)?;
+if matches!(&sale.refund, Some(Refund::Of { sale: Some(of), .. }) if *of == sale.reference) {
+findings.warn("some refunds have only the reference of a sale outside this file, so equal refunds of one sale in different files count once; export a period that includes their sales".into());
+}
+}
+for placed in found {
                 let is_late = matches!(placed.2.refund, Some(Refund::Of { .. }));
                 ordered.push_numbered(placed.0 + if is_late { last } else { 0 }, 2 * last, placed)?;
             }
             Ok(())
         })?;
+        overlaps.report(findings)?;
         ordered.for_each(|group| {
             for (_, placed) in group {
                 totals.count(&placed.2);
@@ -339,6 +347,9 @@ impl Export {
                     line: rejected.rows.first().map_or(lines[batch.rejected[0].0], |row| row.line),
                     source,
                 });
+            }
+            for index in batch.skipped {
+                self.findings.warn(format!("line {}: {}", lines[index], till::SKIPPED));
             }
             for (index, code) in batch.rejected {
                 let reference = sales[index].reference.clone();

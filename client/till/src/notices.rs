@@ -16,7 +16,7 @@ use wmall_chain_api::{
     ActivityEntry, ActivityFilter, ChainApiClient, Feed, PlaceView, Subject, normalise_id, show_amount,
 };
 use wmall_chain_runtime::points::{self, Change, MemberId, Program};
-use wmall_chain_runtime::{bills, exchange};
+use wmall_chain_runtime::{bills, exchange, reserve};
 use wmall_ledger::{AccountId, LedgerEvent, Receipt, Transaction, Unsigned, decode};
 use wmall_runtime::folder::write_durably;
 
@@ -37,6 +37,7 @@ enum Kind {
     Redeemed,
     Sold,
     Bought,
+    Burnt,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -94,10 +95,24 @@ fn notices(program: &Program, unsigned: Option<&Unsigned>, receipt: &Receipt, ti
         (Some(points::Act::Redeem { .. }), _) => Kind::Redeemed,
         (Some(_), _) => return Vec::new(),
         (_, Some(bills::Act::Pay { bill, .. })) if bill.in_points => Kind::Redeemed,
+        _ if unsigned.is_some()
+            && !receipt.ledger_events().any(|event| matches!(event, LedgerEvent::Transfer { .. })) =>
+        {
+            Kind::Burnt
+        }
         _ => Kind::Sold,
     };
     let is_trade = exchange::Event::of(receipt).next().is_some();
+    let basket = reserve::basket_account();
     let moves = receipt.ledger_events().filter_map(|event| match event {
+        LedgerEvent::Transfer { asset, from, to, units } if asset == program.asset && to == basket => {
+            Some((Kind::Sold, units, from))
+        }
+        LedgerEvent::Transfer { asset, from, to, units } if asset == program.asset && from == basket => {
+            Some((Kind::Bought, units, to))
+        }
+        // These points were reported when they entered the basket.
+        LedgerEvent::Burn { from, .. } if from == basket => None,
         LedgerEvent::Burn { asset, from, units } if asset == program.asset => Some((kind, units, from)),
         LedgerEvent::Issue { asset, to, units } if asset == program.asset && is_trade => {
             Some((Kind::Bought, units, to))

@@ -6,7 +6,9 @@ use bincode::{Decode, Encode};
 
 use crate::amount::Per;
 use crate::error::{TillError, invalid};
+use crate::findings::Findings;
 use crate::profile::Lines;
+use crate::repeats::Groups;
 use crate::sale::{Refund, Sale, Statement, Status};
 
 const LINES_HINT: &str = "add --lines sum if each row has the amount of one item, or --lines once if each repeats the receipt's total; a refund needs its own reference, or a column `type`";
@@ -98,4 +100,40 @@ pub(crate) fn sales(rows: &[&Row], lines: Option<Lines>, per: Per) -> Result<Vec
         Ok((line, amount, sale))
     };
     joined.into_iter().map(place).collect()
+}
+
+/// Finds the refunds that a file may state twice: by a sale's status, and in a row that names no sale.
+pub(crate) struct Overlaps(Groups<(bool, u64)>);
+
+impl Overlaps {
+    pub(crate) fn new() -> std::io::Result<Self> {
+        Groups::new().map(Self)
+    }
+
+    /// Takes the first result of [`sales`] for a reference.
+    pub(crate) fn push(&mut self, (line, amount, sale): &Placed) -> std::io::Result<()> {
+        let Some(member) = &sale.member else { return Ok(()) };
+        let whole = || format!("{member}\n{}", amount.abs());
+        match sale.refund {
+            // A sale is voided as a whole, but can be refunded in parts.
+            Some(Refund::Leaves(_)) if sale.points == 0 => self.0.push(&whole(), (false, *line)),
+            Some(Refund::Leaves(_)) => self.0.push(member, (false, *line)),
+            None | Some(Refund::Of { sale: None, .. }) if sale.points < 0 => {
+                [member, &whole()].iter().try_for_each(|key| self.0.push(key, (true, *line)))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    pub(crate) fn report(self, findings: &mut Findings) -> Result<(), TillError> {
+        let hint = "name the column with the refunded sale, as in --columns sale=original; if every refund has a negative row, use --columns status=none,refunded=none";
+        self.0.for_each(|rows| {
+            let (false, sale) = rows[0].1 else { return Ok(()) };
+            for (_, (_, line)) in rows.iter().filter(|(_, (is_refund, _))| *is_refund) {
+                let why = format!("the refund names no sale, and may repeat the one that line {sale} states");
+                findings.bad_rows.keep::<()>(Err(invalid(*line, why, hint)))?;
+            }
+            Ok(())
+        })
+    }
 }

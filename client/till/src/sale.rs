@@ -105,11 +105,15 @@ pub(crate) struct Statement {
 }
 
 impl Statement {
+    fn names_another(&self) -> bool {
+        self.sale.as_ref().is_some_and(|sale| *sale != self.reference)
+    }
+
     pub(crate) fn is_refund(&self) -> bool {
         match self.status {
             Status::Refund => true,
             Status::Paid => self.amount < 0 && self.sale.is_some(),
-            Status::PartlyRefunded | Status::Refunded => self.amount < 0,
+            Status::PartlyRefunded | Status::Refunded => self.amount < 0 || self.names_another(),
             Status::Unpaid | Status::Void => false,
         }
     }
@@ -129,7 +133,7 @@ impl Statement {
             Status::PartlyRefunded => {
                 return Err("the sale is partly refunded, but no field has the refunded amount".into());
             }
-            _ if self.sale.as_ref().is_some_and(|sale| *sale != self.reference) && self.amount > 0 => {
+            _ if self.names_another() && self.amount > 0 => {
                 return Err("it names an earlier sale as a refund does, but its amount is positive".into());
             }
             _ => (points, None),

@@ -23,6 +23,7 @@ const OF_ONE_ENTRY: [u16; 6] =
 /// Attempts per batch while the chain is unreachable or slow.
 const ATTEMPTS: u32 = 3;
 pub(crate) const CONCURRENT_READS: usize = 4;
+pub(crate) const SKIPPED: &str = "the refund is skipped, because its sale was recorded with a refunded total; if that total lacks it, import the sale again with the new total";
 
 /// The means to record a merchant's sales.
 pub struct Till {
@@ -42,6 +43,8 @@ pub(crate) struct Batch {
     pub(crate) entries: Recording,
     /// The index of each rejected sale, with its result code.
     pub(crate) rejected: Vec<(usize, u16)>,
+    /// The indexes of the refunds to which [`SKIPPED`] applies.
+    pub(crate) skipped: Vec<usize>,
 }
 
 /// Returns the reference of a further entry about a sale.
@@ -122,8 +125,8 @@ impl Till {
         }
     }
 
-    /// Returns the entries that bring the ledger up to date with a sale.
-    async fn plan(&self, sale: &Sale<MemberId>) -> Result<Vec<Entry>, ChainError> {
+    /// Returns the entries that bring the ledger up to date with a sale, or `None` if it is [`SKIPPED`].
+    async fn plan(&self, sale: &Sale<MemberId>) -> Result<Option<Vec<Entry>>, ChainError> {
         let units = self.units(sale.points.unsigned_abs());
         let plain = |reference: &str| {
             let member = sale.member.filter(|_| units > 0);
@@ -132,7 +135,7 @@ impl Till {
                 change: change(member, units, sale.points < 0),
             }))
         };
-        let Some(refund) = &sale.refund else { return Ok(plain(&sale.reference)) };
+        let Some(refund) = &sale.refund else { return Ok(Some(plain(&sale.reference))) };
         let first_total = derived(sale.subject(), "refunded");
         let has_totals = self.first_use(&first_total).await?.is_some();
         let (award, left) = self.award_of(sale.subject()).await?;
@@ -140,7 +143,7 @@ impl Till {
             reference,
             change: Change::Reverse { sale: award.clone(), units: Some(units) },
         };
-        Ok(match refund {
+        Ok(Some(match refund {
             Refund::Leaves(kept) => {
                 let mut entries = if left.is_none() { plain(&award) } else { Vec::new() };
                 let left = left.unwrap_or(units);
@@ -154,7 +157,8 @@ impl Till {
                 entries.extend((excess > 0).then(|| reverse(reference, excess)));
                 entries
             }
-            // A source that reports totals already covers this refund. A guest's sale has earned nothing.
+            Refund::Of { .. } if has_totals && left > Some(0) => return Ok(None),
+            // A guest's sale has earned nothing.
             Refund::Of { .. } if has_totals || left.is_none() && sale.member.is_none() => Vec::new(),
             Refund::Of { sale: None, .. } if left.is_none() => plain(&sale.reference),
             Refund::Of { ordinal, .. } => match self.first_use(&sale.reference).await? {
@@ -165,14 +169,17 @@ impl Till {
                     units,
                 )],
             },
-        })
+        }))
     }
 
     /// Records sales for which [`fits`] holds.
     pub(crate) async fn record(&self, sales: &[Sale<MemberId>]) -> Result<Batch, RecordError> {
         let plans = Vec::from_iter(sales.iter().map(|sale| self.plan(sale)));
         let plans: Vec<_> = stream::iter(plans).buffered(CONCURRENT_READS).try_collect().await?;
-        let mut batch = self.record_groups(plans.iter().cloned().enumerate().collect()).await?;
+        let skipped = (0..plans.len()).filter(|index| plans[*index].is_none()).collect();
+        let plans = Vec::from_iter(plans.into_iter().map(Option::unwrap_or_default));
+        let mut batch =
+            Batch { skipped, ..self.record_groups(plans.iter().cloned().enumerate().collect()).await? };
         let mut renamed = Vec::new();
         for (index, code) in std::mem::take(&mut batch.rejected) {
             if let (ENTRY_CONFLICT, [entry @ Entry { change: Change::Award { .. }, .. }]) =

@@ -109,7 +109,7 @@ fn parameters() -> String {
         + &table(["parameter", "default", "range", "since protocol", "meaning"], rows)
 }
 
-const OWN_CODES: [[&str; 2]; 6] = [
+const OWN_CODES: [[&str; 2]; 7] = [
     ["`usage`", "An argument is missing or invalid. `--help` lists them."],
     ["`bad_config`", "The configuration is missing or invalid. The error names the file and the setting."],
     ["`local`", "A local file cannot be read or written."],

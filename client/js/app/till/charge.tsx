@@ -51,7 +51,8 @@ export function Charge(): VNode {
       { inPoints },
     );
     // An earlier customer's payment must not pass for this one.
-    if (await shop.till.chain.billPayment(bill)) throw new Notice(t("This receipt number was used for something else."));
+    if (earlier.some(([, shown]) => shown.bill.reference === reference) || (await shop.till.chain.billPayment(bill)))
+      throw new Notice(t("This receipt number was used for something else."));
     names("bill.")
       .filter((name) => load<Shown>(name)?.state === "failed")
       .forEach((name) => save(name, null));

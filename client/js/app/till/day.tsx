@@ -33,6 +33,7 @@ export function Day(): VNode {
       </Row>
     ));
   const refund = ({ kind, reference: sale, bill }: TillEntry): string | undefined => {
+    if (!bill && kind === "redeemed") return link("refund", { sale, kind: "card" });
     if (!bill) return kind === "awarded" ? link("refund", { sale }) : undefined;
     return link("refund", {
       sale,

@@ -28,6 +28,7 @@ export function Award({ params }: { params: Values }): VNode {
         />
       );
     }
+    const isRepeat = !!(await till.chain.query("points", { entry: { merchant: till.program.merchant, reference } }));
     const code = codeLink(location.origin, till.chain.chainId, await till.voucher(reference, units));
     return (
       <>
@@ -36,6 +37,7 @@ export function Award({ params }: { params: Values }): VNode {
           <strong class="figure">{quantity(points, units)}</strong>
           <Code text={code} />
           <small>{reference}</small>
+          {isRepeat && <p class="alert">{t("This receipt already had this code. It can be collected once.")}</p>}
         </div>
         <button onClick={() => print()}>{t("Print")}</button>
       </>
@@ -111,7 +113,7 @@ function Card({ member }: { member: string }): VNode {
           </div>
           {pending > 0n && <Row title={t("Available after the return period")}>{number(pending, points.decimals)}</Row>}
           {debt > 0n && <Row title={t("Owed after refunds")}>{number(debt, points.decimals)}</Row>}
-          <EntryForm name="redeem" button={t("Redeem")} submit={redeem}>
+          <EntryForm name={`redeem.${encodeURIComponent(member)}`} button={t("Redeem")} submit={redeem}>
             <Field name="amount" kind="amount" label={t("Points")} />
           </EntryForm>
           <a class="button" href={link("award", { customer: member })}>
@@ -163,14 +165,24 @@ export function Members({ params: { member } }: { params: Values }): VNode {
 export function Refund({ params }: { params: Values }): VNode {
   const { till, points } = useShop();
   const [credited, setCredited] = useState<VNode>();
-  const outcome = (title: string, done: Executed | null): VNode => {
-    const moved = done?.events.flatMap((event) =>
+  const outcome = (title: string, done: Executed): VNode => {
+    const moved = done.events.flatMap((event) =>
       "points" in event && "recorded" in event.points ? [quantity(points, event.points.recorded.units)] : [],
     );
-    return <Recorded isRepeat={done?.isRepeat ?? true} title={title} amount={moved?.[0] ?? ""} />;
+    return <Recorded isRepeat={done.isRepeat} title={title} amount={moved[0] ?? ""} />;
   };
   const reverse = async ({ sale, amount, reference }: Values): Promise<VNode> =>
     outcome(t("Taken back"), await till.refund(reference, sale, amount ? typedAmount(amount, points.decimals) : null));
+  const show = (done: Executed | null): void => {
+    if (!done) throw new Notice(t("This payment was refunded before. To give more, award points."));
+    const isPending = !done.isRepeat && !done.events.some((event) => "ledger" in event && "issue" in event.ledger);
+    setCredited(
+      <>
+        {outcome(t("Refunded"), done)}
+        {isPending && <p class="hint">{t("The points wait for the return period, or repay an earlier refund.")}</p>}
+      </>,
+    );
+  };
   const credit = async ({ sale, paid, amount }: Values): Promise<void> => {
     const in_points = params.kind === "points";
     const [units, refunded] = [paid, amount || paid].map((text) =>
@@ -184,12 +196,13 @@ export function Refund({ params }: { params: Values }): VNode {
           ? new Notice(t("No payment has this receipt number and amount."))
           : error;
       });
-    setCredited(outcome(t("Refunded"), done));
+    show(done);
   };
   const kinds = [
     ["", t("An award")],
     ["money", t("A payment")],
     ["points", t("A wallet's redemption")],
+    ["card", t("A card's redemption")],
   ];
   const sale = <Field name="sale" label={t("Receipt number of the sale")} value={params.sale} />;
   return (
@@ -202,7 +215,11 @@ export function Refund({ params }: { params: Values }): VNode {
         ))}
       </div>
       {credited ??
-        (params.kind ? (
+        (params.kind === "card" ? (
+          <Form button={t("Confirm")} submit={(values) => till.refundRedemption(values.sale).then(show)}>
+            {sale}
+          </Form>
+        ) : params.kind ? (
           <Form button={t("Confirm")} submit={credit}>
             {sale}
             <Field name="paid" kind="amount" label={t("Amount paid")} value={params.paid} />

@@ -1,11 +1,11 @@
 /** What the till's screens share: the shop, and a form whose entry counts once. */
 
 import { createContext, type ComponentChildren, type VNode } from "preact";
-import { useContext, useState } from "preact/hooks";
+import { useContext, useEffect, useState } from "preact/hooks";
 import { WmallError, type MemberSecret, type Till } from "../../src/index.js";
 import { newReference, type Points } from "../session.js";
-import { load, save } from "../storage.js";
-import { Field, Form, Outcome, type Values } from "../ui.js";
+import { load, names, save } from "../storage.js";
+import { Field, Form, Outcome, Row, type Values } from "../ui.js";
 import { Notice, t } from "../words.js";
 
 export interface Shop {
@@ -24,7 +24,7 @@ export function receiptNumber(): string {
 }
 
 export function checkedReference(text: string): string {
-  if (!text || new TextEncoder().encode(text).length > 128 || /\p{Cc}/u.test(text))
+  if (!text || new TextEncoder().encode(text).length > 100 || /\p{Cc}/u.test(text))
     throw new Notice(t("Enter a shorter receipt number, on one line."));
   return text;
 }
@@ -43,7 +43,7 @@ export function Recorded({ isRepeat, title, amount }: { isRepeat: boolean; title
   );
 }
 
-/** Keeps its receipt number, also across reloads, until the ledger has given a result for it. */
+/** Keeps each entry, also across reloads, until the cashier has seen its outcome and moved on. */
 export function EntryForm({
   name,
   button,
@@ -57,35 +57,53 @@ export function EntryForm({
   submit: (values: Values) => Promise<VNode>;
   children: ComponentChildren;
 }): VNode {
-  const draft = `draft.${name}`;
-  const [number, setNumber] = useState(() => reference ?? load<string>(draft) ?? receiptNumber());
-  const [outcome, setOutcome] = useState<VNode>();
+  const drafts = `draft.${name}/`;
+  const [number, setNumber] = useState(() => reference ?? receiptNumber());
+  const [outcome, setOutcome] = useState<{ draft: string; view: VNode }>();
+  useEffect(() => () => outcome && save(outcome.draft, null), [outcome]);
   const run = async (values: Values): Promise<void> => {
-    save(draft, checkedReference(values.reference));
+    const draft = drafts + checkedReference(values.reference);
+    const earlier = load<Values>(draft);
+    if (earlier && JSON.stringify(earlier) !== JSON.stringify(values))
+      throw new Notice(t("This receipt number was used for something else."));
+    save(draft, values);
     try {
-      setOutcome(await submit(values));
+      setOutcome({ draft, view: await submit(values) });
       setNumber(receiptNumber());
-      save(draft, null);
     } catch (error) {
       if (error instanceof WmallError && error.inDoubtUntilMs)
         throw new Notice(t("Not confirmed yet. Press the button again: it counts only once."));
-      if (error instanceof WmallError && error.result !== undefined) save(draft, null);
+      if (!earlier || (error instanceof WmallError && error.result !== undefined)) save(draft, null);
       throw error;
     }
   };
+  const [unfinished, setUnfinished] = useState(() => names(drafts).map((draft) => load(draft) as Values));
+  const finish = (values: Values): Promise<void> =>
+    run(values).then(() => setUnfinished(unfinished.filter((other) => other !== values)));
   if (outcome)
     return (
       <>
-        {outcome}
+        {outcome.view}
         <a class="button primary" href={location.hash.split("?")[0]} onClick={() => setOutcome(undefined)}>
           {t("Next customer")}
         </a>
       </>
     );
   return (
-    <Form button={button} submit={run}>
-      {children}
-      <Field name="reference" label={t("Receipt number")} value={number} />
-    </Form>
+    <>
+      {unfinished.map((values) => (
+        <div key={values.reference} class="card list attention">
+          <Form isMinor button={t("Finish")} submit={() => finish(values)}>
+            <Row title={t("An interrupted entry")} note={`${values.reference} ${values.customer ?? values.sale ?? ""}`}>
+              {values.amount}
+            </Row>
+          </Form>
+        </div>
+      ))}
+      <Form button={button} submit={run}>
+        {children}
+        <Field name="reference" label={t("Receipt number")} value={number} />
+      </Form>
+    </>
   );
 }

@@ -2,9 +2,10 @@
 
 import type { VNode } from "preact";
 import type { MallConversion } from "../../src/generated.js";
-import { parseCode, type Bill, type Voucher } from "../../src/index.js";
+import { parseCode, type Bill, type Voucher, type WmallError } from "../../src/index.js";
 import { Scanner } from "../scanner.js";
 import { quantity, type Session } from "../session.js";
+import { save } from "../storage.js";
 import { Await, Field, Form, Outcome, Page, link, useLoad, useSession } from "../ui.js";
 import { Notice, money, t, time } from "../words.js";
 import { Confirm, Heading, PayWith } from "./payments.js";
@@ -48,8 +49,15 @@ export function Collect(): VNode {
   const session = useSession();
   const collected = useLoad(async () => {
     const voucher = scanned(session) as Voucher;
+    // The till's screen moves on, so the code is kept until the ledger has given a result.
+    const kept = `voucher.${voucher.merchant}.${voucher.reference}`;
+    save(kept, location.hash);
     const points = await session.pointsOf(voucher.merchant);
-    const { events, isRepeat } = await session.chain.collect(session.key, voucher);
+    const { events, isRepeat } = await session.chain.collect(session.key, voucher).catch((error: WmallError) => {
+      if (["already_claimed", "unknown_sale", "above_sale"].includes(error.resultName ?? "")) save(kept, null);
+      throw error;
+    });
+    save(kept, null);
     const [units = voucher.units] = events.flatMap((event) =>
       "points" in event && "recorded" in event.points ? [event.points.recorded.units] : [],
     );

@@ -74,7 +74,7 @@ export function Home(): VNode {
                 ...later,
               ]}
             </List>
-            {all.length > 0 && !load("has-backup") && guarded.value?.guardians.accounts.length === 0 && (
+            {all.length + later.length > 0 && !load("has-backup") && guarded.value?.guardians.accounts.length === 0 && (
               <div class="card list attention">
                 <Row href="#phrase" title={t("Back up your wallet")} note={t("Keep your points if you lose this phone.")} />
               </div>

@@ -5,7 +5,7 @@ import { useEffect, useState } from "preact/hooks";
 import type { MallConversion } from "../../src/generated.js";
 import type { Action } from "../../src/index.js";
 import { quantity, type Session } from "../session.js";
-import { load, save } from "../storage.js";
+import { load, names, save } from "../storage.js";
 import { Alert, Avatar, Await, Form, Outcome, Page, Row, link, useEvent, useLoad, useSession, type Values } from "../ui.js";
 import { Notice, money, number, t } from "../words.js";
 import { begin, pendingNames, type Payment, type Pending } from "./pending.js";
@@ -126,6 +126,9 @@ export function PendingList(): VNode | null {
       )
     );
   });
+  rows.push(
+    ...names("voucher.").map((name) => <Row title={t("Collect points")} note={t("Try again")} href={load(name) ?? "#"} />),
+  );
   return rows.length ? <div class="card list attention">{rows}</div> : null;
 }
 

@@ -10,6 +10,7 @@ import { sleep } from "../../src/rpc.js";
 import { SEND_TIMEOUT_MS, newReference, type Session } from "../session.js";
 import { load, names, save } from "../storage.js";
 import { explain, t } from "../words.js";
+import { change as changeCart, type Line } from "./cart.js";
 
 /** After this time a payment is no longer signed again, because its payer may have paid in another way. */
 const RETRY_MS = 10 * 60_000;
@@ -26,6 +27,8 @@ export interface Payment {
   amount: string;
   /** The sealed delivery address of an order, until the explorer has stored it. */
   address?: Uint8Array;
+  /** What returns to the cart if an order fails. */
+  lines?: Line[];
 }
 
 export interface Pending extends Payment {
@@ -85,6 +88,7 @@ function follow(session: Session, name: string): void {
     const pending = load<Pending>(name);
     if (pending?.state === "waiting") await advance(session, pending, update).catch(() => undefined);
     const { state, address, order } = load<Pending>(name) ?? {};
+    if (pending?.state === "waiting" && state === "failed") pending.lines?.forEach((line) => changeCart(line, line.quantity));
     if (state !== "done" || !address || !order) return state === "waiting";
     await session.explorer.storeAddress(order, address).then(
       () => update({ address: undefined, problem: undefined }),

@@ -5,7 +5,7 @@ import { useState } from "preact/hooks";
 import type { MallConversion } from "../../src/generated.js";
 import { sealAddress, type SealedAddress } from "../../src/index.js";
 import { addressOf, newReference, type Session } from "../session.js";
-import { load, save } from "../storage.js";
+import { cart, change, type Line } from "./cart.js";
 import { Await, Field, Form, Icon, Page, Row, link, useEvent, useLoad, useSession, type Values } from "../ui.js";
 import { Notice, money, t, typedAmount } from "../words.js";
 import { Confirm, Heading, PayWith } from "./payments.js";
@@ -30,28 +30,8 @@ export interface Offer {
   bid: string | null;
 }
 
-interface Line {
-  merchant: string;
-  product: number;
-  sku: string;
-  quantity: number;
-  referrer: string | null;
-}
-
-const cart = (): Line[] => load("cart") ?? [];
-const isSame = (one: Line, other: Line): boolean => one.merchant === other.merchant && one.sku === other.sku;
 const lowestPrice = ({ variants }: Offer): string =>
   money(variants.map(({ price }) => BigInt(price)).sort((one, other) => Number(one - other))[0] ?? 0n);
-
-function change(line: Line, by: number): void {
-  const lines = cart().some((known) => isSame(known, line)) ? cart() : [...cart(), { ...line, quantity: 0 }];
-  save(
-    "cart",
-    lines
-      .map((known) => (isSame(known, line) ? { ...known, quantity: known.quantity + by } : known))
-      .filter(({ quantity }) => quantity > 0),
-  );
-}
 
 export async function offerOf(session: Session, id: number): Promise<Offer> {
   const offer = await session.query<Offer | null>("mall", { product: { id, at_ms: session.chain.now() } });
@@ -353,7 +333,7 @@ export function Checkout({ params: { merchant } }: { params: Values }): VNode {
             // Another tab may have ordered them meanwhile.
             inCart();
             lines.forEach((line) => change(line, -line.quantity));
-            return final;
+            return { ...final, lines };
           };
           return (
             <>

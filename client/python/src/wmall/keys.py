@@ -14,7 +14,7 @@ from .codec import derive
 from .errors import WmallError
 
 # Unicode's White_Space. Python counts four more control characters.
-_SPACES = "".join(chr(code) for code in range(0x3001) if chr(code).isspace() and not 0x1C <= code <= 0x1F)
+_SPACES = "".join(chr(code) for code in range(0x3001) if chr(code).isspace()) + "\ufeff"
 _KEY_HEAD = "wmall ed25519 secret key v1"
 _MAX_FILE = 65536
 

@@ -152,7 +152,7 @@ def _has_passed(ms: int, peer: Peer) -> bool:
     has_quorum = 3 * status["connected"] > 2 * status["validators"]
     # An idle chain makes no blocks.
     if has_quorum and status["height"] == status["final_height"] and not status["stalled_ms"]:
-        return bool(status["block_time_ms"] > ms or time.time() * 1000 > ms + 30_000)
+        return bool(status["block_time_ms"] > ms or peer.validator.clock() * 1000 > ms + 25_000)
     return peer.checkpoint(peer.validator.call("checkpoint", None))["time"] > ms
 
 

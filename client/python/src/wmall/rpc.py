@@ -12,6 +12,7 @@ import threading
 import time
 import weakref
 from contextlib import ExitStack, suppress
+from email.utils import parsedate_to_datetime
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -55,6 +56,7 @@ class Validator:
 
     def __init__(self, address: str, token: str | None, tls: ssl.SSLContext) -> None:
         self.address = address.strip()
+        self._date: str | None = None
         try:
             url = urlsplit(self.address if "://" in address else f"{'https' if token else 'http'}://{self.address}")
             self._host, self._port, self._path = url.hostname or "", url.port, url.path or "/"
@@ -71,6 +73,12 @@ class Validator:
         # Open connections, each with the process that opened it and the time of its last response.
         self._idle: list[tuple[http.client.HTTPConnection, int, float]] = []
         weakref.finalize(self, _close_all, self._idle)
+
+    def clock(self) -> float:
+        """Returns its time in seconds at its last response, or else the local time."""
+        with suppress(ValueError, OverflowError):
+            return parsedate_to_datetime(self._date or "").timestamp()
+        return time.time()
 
     def _connection(self) -> http.client.HTTPConnection:
         """Reuses a recent connection, since a new one costs two round trips."""
@@ -97,6 +105,7 @@ class Validator:
             try:
                 connection.request("POST", self._path, body, self._headers)
                 response = connection.getresponse()
+                self._date = response.getheader("date")
                 content = response.read(_MAX_RESPONSE)
             finally:
                 timer.cancel()

@@ -16,6 +16,8 @@ from .receipts import Executed
 _GRACE_MS = 30_000
 _MAX_PAGES = 1000
 _CREDIT = "credit:"
+# Leaves the reference itself to an award on the same receipt.
+_REDEEMED = "#redeemed"
 
 
 @dataclass(frozen=True)
@@ -96,7 +98,8 @@ def _entries(done: Executed, merchant: str) -> Iterator[TillEntry]:
                 award = "credited" if entry["reference"].startswith(_CREDIT) else "awarded"
                 kind = {"award": award, "redeem": "redeemed"}.get(next(iter(entry["change"])), "reversed")
                 if "recorded" in outcome:
-                    yield TillEntry(kind, entry["reference"], outcome["recorded"]["units"], done.time_ms)
+                    reference = entry["reference"].removesuffix(_REDEEMED)
+                    yield TillEntry(kind, reference, outcome["recorded"]["units"], done.time_ms)
 
 
 class Till:
@@ -130,7 +133,7 @@ class Till:
             is_over = _now_ms() > bill.until_ms + _GRACE_MS
             try:
                 if is_over and not self.chain.has_passed(bill.until_ms):
-                    raise WmallError("timeout", "the chain has stalled")
+                    raise WmallError("timeout", "the chain has stalled, or this clock is fast")
                 if (payment := self.payment(bill)) or is_over:
                     return payment
             except WmallError as error:
@@ -159,7 +162,20 @@ class Till:
     def redeem(self, reference: str, units: int, member: str) -> Executed:
         """Spends points under a member number. A wallet redeems by paying a bill `in_points`."""
         id = self.chain.member(self._asset, member, self._secret)
-        return self._record(reference, {"redeem": {"member": id, "units": units}})
+        return self._record(reference + _REDEEMED, {"redeem": {"member": id, "units": units}})
+
+    def refund_redemption(self, reference: str) -> Executed:
+        """Gives back all points that `redeem` has spent under this reference."""
+        reference += _REDEEMED
+        first = self.chain.query("points", {"entry": {"merchant": self._merchant, "reference": reference}})
+        done = self.chain.transaction(first["transaction"]) if first else None
+        action: Any = done.action if done and not done.result else None
+        match action:
+            case {"points": {"record": {"merchant": self._merchant, "entries": [entry]}}}:
+                if entry["reference"] == reference and (spent := entry["change"].get("redeem")):
+                    change: Any = {"award": {"customer": {"member": spent["member"]}, "units": spent["units"]}}
+                    return self._record(_CREDIT + reference, change)
+        raise WmallError("not_found", "no redemption has this reference")
 
     def refund(self, reference: str, sale: str, units: int | None = None) -> Executed:
         """Takes back points that `sale` has awarded, by default all that remain."""

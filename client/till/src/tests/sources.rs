@@ -112,6 +112,9 @@ fn statuses_items_and_totals_give_the_right_points_or_name_the_cause() {
         ("1,7,4\n1,8,4", "sum", Err("another member")),
         ("1,7,5,Refund,a\n1,,-5,Refund,b\n1,7,20,Sale", "", Ok(10)),
         ("1,7,30,paid\n2,7,500,Refunded\n3,8,70,已作废\n4,8,9,pending\n2,7,500,refund", "", Ok(30)),
+        ("1,7,30,refunded\n2,7,-10", "", Err("may repeat the one that line 2")),
+        ("1,7,30,void\n2,7,30,refund", "", Err("may repeat")),
+        ("1,7,30,void\n2,7,-10\n3,8,10,refunded", "", Ok(-10)),
         ("1,7,30,partially_refunded", "", Err("partly refunded")),
         ("1,7,10\n2,0,20\n3,#N/A,30\n4,散客,1\n合 计：,2,60\n,3,60,,Total", "", Ok(10)),
         ("1,#REF!,10", "", Err("spreadsheet's error")),
@@ -129,6 +132,7 @@ fn statuses_items_and_totals_give_the_right_points_or_name_the_cause() {
             Err(cause) => assert!(found.as_ref().is_err_and(|why| why.contains(cause)), "{rows}: {found:?}"),
         }
     }
+    assert_eq!(net("reference,member,amount,状态,原单号\n1,7,80,,\n2,7,50,退款成功,1", |_| ()), Ok(30));
     let file = b"reference,member,amount\n1,7,5\n1,7,6\n2,7,x\n3,7,5,5\n4,7,5\n,7,5";
     let export = Export::inspect(&file[..], &ExportOptions::default(), "1".parse().unwrap()).unwrap();
     assert_eq!(Vec::from_iter(export.findings.bad_rows.rows.iter().map(|row| row.line)), [3, 4, 5, 7]);

@@ -209,10 +209,11 @@ pub(crate) fn preview(findings: &Findings) -> String {
 /// Prints the warnings, and fails with the list of bad rows if there is one.
 pub(crate) fn judge(context: &Context, file: &Path, findings: &Findings) -> Outcome {
     let bad = &findings.bad_rows;
-    let Some(first) = bad.rows.first() else {
+    // With JSON, a failure is the only text on stderr.
+    if bad.count == 0 || context.format != crate::format::Format::Json {
         findings.warnings.iter().for_each(|warning| context.confirm(format!("warning: {warning}")));
-        return Ok(());
-    };
+    }
+    let Some(first) = bad.rows.first() else { return Ok(()) };
     let outcome = if first.result.is_some() { "all other rows are recorded" } else { "nothing was sent" };
     let rows =
         Vec::from_iter(bad.rows.iter().map(|row| format!("line {}: {}", row.line, row.reason))).join("\n  ");
@@ -245,7 +246,16 @@ pub(crate) async fn import(context: &Context, args: ImportArgs) -> Outcome {
     options.lines = args.lines;
     options.file = args.format.options();
     let mut export = Export::inspect(input, &options, args.source.per).map_err(failed)?;
-    judge(context, &args.file, &export.findings)?;
+    if args.dry_run && export.findings.bad_rows.count > 0 && context.format != crate::format::Format::Json {
+        context.confirm(format!(
+            "{}ignored columns: {:?}",
+            preview(&export.findings),
+            export.ignored_columns
+        ));
+    }
+    if args.dry_run || export.findings.bad_rows.count > 0 {
+        judge(context, &args.file, &export.findings)?;
+    }
     let totals = export.totals;
     let mut sent = None;
     if !args.dry_run {
@@ -258,10 +268,8 @@ pub(crate) async fn import(context: &Context, args: ImportArgs) -> Outcome {
             export.record(&till, |done: Recording| bar.set_position(done.recorded + done.repeated)).await;
         bar.finish_and_clear();
         let (recording, rejected) = result.map_err(failed)?;
-        if rejected.count > 0 {
-            export.findings.bad_rows = rejected;
-            return judge(context, &args.file, &export.findings);
-        }
+        export.findings.bad_rows = rejected;
+        judge(context, &args.file, &export.findings)?;
         sent = Some(recording);
     }
     let (recorded, already_recorded) = sent.map(|sent| (sent.recorded, sent.repeated)).unzip();

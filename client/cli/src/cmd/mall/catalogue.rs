@@ -93,6 +93,10 @@ pub(super) async fn import(context: &Context, args: ImportArgs) -> Outcome {
         directory,
     );
     let catalogue = read.map_err(failed)?;
+    if args.dry_run && catalogue.findings.bad_rows.count > 0 && context.format != crate::format::Format::Json
+    {
+        context.confirm(preview(&catalogue.findings));
+    }
     judge(context, &args.file, &catalogue.findings)?;
     let mut products = None;
     if let Some(key) = args.key.filter(|_| !args.dry_run) {
