@@ -1,13 +1,13 @@
 /** Every text of the app in Simplified Chinese. A text that is missing here does not compile. */
 
 export const CHINESE = {
-  "A card's redemption": "会员卡兑换",
+  "A card's redemption": "退还会员卡抵用",
   "A guardian finds it under Me, Guardians.": "监护人可在“我的 - 监护人”中找到。",
   "A payment": "收款退款",
   "A product is sold out, or has too few left.": "商品已售罄或库存不足。",
   "A recovery phrase has 24 words, but this has {0}.": "助记词应为 24 个单词，当前为 {0} 个。",
   "A refund cannot exceed its payment.": "退款不能超过实付金额。",
-  "A wallet's redemption": "退还抵用积分",
+  "A wallet's redemption": "退还钱包抵用",
   "A word is wrong, or the words are in another order.": "单词有误或顺序不对。",
   "Activity": "最近记录",
   "Add guardian": "添加监护人",
