@@ -10,3 +10,7 @@ assert.equal(await chain.balance(key.address, "POINT"), 9n);
 const [proven] = (await chain.history(key.address)).entries;
 const { entries } = await chain.history(key.address, { verify: false });
 stdout.write(`${entries.findIndex((entry) => entry.id === proven.id)} partial\n`);
+// A fast local clock does not expire a bill.
+const now = Date.now();
+Date.now = () => now + 3_600_000;
+assert.deepEqual([await chain.hasPassed(now - 600_000), await chain.hasPassed(now + 600_000)], [true, false]);

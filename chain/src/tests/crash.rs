@@ -169,13 +169,13 @@ async fn a_recovery_goes_on_wherever_the_power_failed() {
     let parts = std::fs::read_dir(chain.data(3).join("snapshots")).unwrap().count();
     assert!(parts > 0, "it did not begin with a snapshot");
     let end_lying = |chain: &Chain| BTreeSet::from_iter((0..3).flat_map(|i| lying::end(&chain.data(i))));
-    let lies = end_lying(&chain);
+    let mut lies = end_lying(&chain);
     assert!(lies.is_superset(&["file", "snapshot"].into()), "{lies:?}");
-    // No blocks are fetched if the newest checkpoint has a snapshot. That cannot happen after each short absence.
+    // No blocks are fetched if the newest checkpoint has a snapshot, or if consensus messages suffice to catch up.
     for absence in 0.. {
-        assert!(absence < 5, "the validator never fetched blocks");
+        assert!(absence < 10, "the validator never fetched blocks: {lies:?}");
         chain.stop(3).await;
-        for _ in 0..2 {
+        for _ in 0..2 + 3 * absence {
             chain.put(0, nonce..nonce + 1).await;
             nonce += 1;
         }
@@ -183,7 +183,8 @@ async fn a_recovery_goes_on_wherever_the_power_failed() {
         (0..3).for_each(|i| lying::begin_lying(&chain.data(i)));
         chain.start(3);
         chain.wait(3, "it has caught up", |s| s.state == "active" && s.final_height >= height).await;
-        if end_lying(&chain).is_superset(&["blocks", "checkpoint"].into()) {
+        lies.extend(end_lying(&chain));
+        if lies.is_superset(&["blocks", "checkpoint"].into()) {
             break;
         }
     }

@@ -1,6 +1,7 @@
 /** Texts, numbers and errors in the reader's language. */
 
 import { WmallError, parseAmount, showAmount } from "../src/index.js";
+import { isTill } from "./storage.js";
 import { CHINESE } from "./zh.js";
 
 export const locale = navigator.languages.find((tag) => /^(en|zh)\b/i.test(tag)) ?? "en";
@@ -34,7 +35,7 @@ export function typedAmount(text: string, decimals: number): bigint {
   } catch {
     // The notice below covers every mistake.
   }
-  throw new Notice(decimals ? t("Enter an amount above 0, such as 12.50.") : t("Enter a whole number above 0."));
+  throw new Notice(decimals ? t("Enter an amount above 0, such as 12.50.") : t("Enter a whole number above 0, such as 1000."));
 }
 
 const CAUSES: [codes: string, text: string][] = [
@@ -47,7 +48,7 @@ const CAUSES: [codes: string, text: string][] = [
   ["bill_expired", t("This code has expired. Ask the cashier for a new one.")],
   ["already_claimed", t("These points were already collected, or the purchase was refunded.")],
   ["unknown_sale", t("The shop has no points for this receipt number.")],
-  ["above_sale", t("This receipt has fewer points left.")],
+  ["above_sale", t("This receipt has fewer points left, or was refunded before.")],
   ["entry_conflict reference_used", t("This receipt number was used for something else.")],
   ["slippage terms_changed", t("The price has changed. Check it and try again.")],
   ["stale_rate no_rate empty_deposit", t("The shop's points cannot be converted at the moment.")],
@@ -58,8 +59,8 @@ const CAUSES: [codes: string, text: string][] = [
   ["not_returnable", t("The return period has ended.")],
   ["wrong_state already_rated", t("The order has changed in the meantime.")],
   ["not_attested", t("This provider cannot pay out that much.")],
-  ["daily_limit", t("This till has reached its daily limit.")],
-  ["no_right", t("The shop has not given this device the right to do that.")],
+  ["daily_limit", t("This exceeds what is left of this till's daily limit.")],
+  [isTill ? "no_right denied" : "no_right", t("The shop has not given this device the right to do that.")],
   ["no_link", t("The shop has not offered you this link yet.")],
   ["not_guardian", t("You are not a guardian of this wallet.")],
   ["wrong_key", t("This key does not open the wallet.")],

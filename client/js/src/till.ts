@@ -13,7 +13,7 @@ import { sleep } from "./rpc.js";
 /** How long `awaitPayment` waits after a bill has expired, for a block that is not final yet. */
 const GRACE_MS = 30_000;
 const MAX_PAGES = 1000;
-const CREDIT = "credit:";
+export const CREDIT = "credit:";
 /** Leaves the reference itself to an award on the same receipt. */
 const REDEEMED = "#redeemed";
 

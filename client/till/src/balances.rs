@@ -137,6 +137,9 @@ impl Balances {
                 return Err(invalid(1, format!("the file has more than {MAX_MEMBERS} members"), "split it"));
             }
         }
+        if unmarked.is_empty() {
+            findings.warn("no row has a member".into());
+        }
         let mark = findings.bad_rows.keep(notation.mark())?.unwrap_or(0);
         let members = BTreeMap::from_iter(
             unmarked.into_iter().map(|(member, (line, both))| (member, (line, both[mark]))),

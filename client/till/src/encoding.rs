@@ -6,6 +6,8 @@ use std::str::FromStr;
 use chardetng::{EncodingDetector, Iso2022JpDetection, Utf8Detection};
 use encoding_rs::{GBK, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
 
+use crate::error::quoted;
+
 /// The bytes of lines that the detector reads.
 const SAMPLE: usize = 256 << 10;
 /// With this many different bytes outside ASCII, the detector's result counts as certain.
@@ -68,6 +70,17 @@ fn weigh(sample: &[u8], has_utf_8: bool) -> Detected {
     Detected { encoding, doubt, is_mixed: has_utf_8 }
 }
 
+/// Returns a doubt if valid UTF-8 reads as well as a few words of GBK, such as 茅台.
+fn doubt_of_utf_8(text: &str) -> Option<String> {
+    let word = text
+        .split(|c: char| c.is_ascii() && !c.is_ascii_alphabetic())
+        .find(|word| word.len() >= 4 && !word.contains(|c: char| c.is_ascii()))?;
+    let fits = text.bytes().all(|byte| byte.is_ascii() || (0xa1..0xe0).contains(&byte));
+    fits.then(|| {
+        format!("it has {} in UTF-8, or {} in GBK", quoted(word), quoted(&GBK.decode(word.as_bytes()).0))
+    })
+}
+
 pub(crate) fn detect(input: impl Read) -> io::Result<Detected> {
     let mut input = BufReader::new(input);
     let start = input.fill_buf()?;
@@ -79,6 +92,7 @@ pub(crate) fn detect(input: impl Read) -> io::Result<Detected> {
     let mut sample = Vec::new();
     let mut piece = Vec::new();
     let mut has_utf_8 = false;
+    let mut valid = String::new();
     while marked.is_none()
         && sample.len() < SAMPLE
         && input.by_ref().take(1 << 20).read_to_end(&mut piece)? > 0
@@ -86,17 +100,20 @@ pub(crate) fn detect(input: impl Read) -> io::Result<Detected> {
         let is_end = |byte: &u8| b"\r\n".contains(byte);
         let is_last = input.fill_buf()?.is_empty();
         let whole = piece.iter().rposition(is_end).filter(|_| !is_last).map_or(piece.len(), |at| at + 1);
-        for line in piece[..whole].split_inclusive(is_end) {
+        for line in piece[..whole].split_inclusive(is_end).filter(|line| !line.is_ascii()) {
             match std::str::from_utf8(line) {
                 // A few GBK characters are valid UTF-8 by chance, but hardly ever as two Chinese ones.
-                Ok(text) => has_utf_8 |= text.matches(|c| ('一'..='龥').contains(&c)).nth(1).is_some(),
+                Ok(text) => {
+                    has_utf_8 |= text.matches(|c| ('一'..='龥').contains(&c)).nth(1).is_some();
+                    valid.extend((valid.len() < SAMPLE).then_some(text));
+                }
                 Err(_) => sample.extend(line),
             }
         }
         piece.drain(..whole);
     }
     Ok(if sample.is_empty() {
-        Detected { encoding: marked.unwrap_or(UTF_8), doubt: None, is_mixed: false }
+        Detected { encoding: marked.unwrap_or(UTF_8), doubt: doubt_of_utf_8(&valid), is_mixed: false }
     } else {
         weigh(&sample, has_utf_8)
     })

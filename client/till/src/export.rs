@@ -205,6 +205,9 @@ impl Export {
         // Only one row of a receipt may name the member, and a refund can take it from its sale.
         let may_inherit = options.lines() == Some(Lines::Sum) || status == Status::Refund || !sale.is_empty();
         if member.is_none() && (!may_inherit || receipt.is_empty()) {
+            if amount.starts_with('-') && !rows.has(6) {
+                self.findings.warn("refunds without a member are skipped; if a column names their sale, add --columns sale=HEADER".into());
+            }
             self.totals.without_member += 1;
             return Ok(None);
         }
@@ -348,6 +351,12 @@ for placed in found {
                     source,
                 });
             }
+            for index in batch.unmatched {
+                self.findings.warn(format!(
+                    "line {}: the refund changes nothing, because its sale has no points on the ledger",
+                    lines[index]
+                ));
+            }
             for index in batch.skipped {
                 self.findings.warn(format!("line {}: {}", lines[index], till::SKIPPED));
             }
@@ -357,6 +366,7 @@ for placed in found {
                     ENTRY_CONFLICT => {
                         "use the --per and --columns of the first import, or give the row a new reference"
                     }
+                    till::ABOVE_SALE => "check the amount, and the earlier refunds of this sale",
                     _ => result_code(code).hint,
                 };
                 rejected.push(BadRow {

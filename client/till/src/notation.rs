@@ -25,7 +25,9 @@ impl Notation {
 
     /// Returns an amount's value under each of [`MARKS`].
     pub(crate) fn read(&mut self, line: u64, text: &str) -> Result<[i128; 2], TillError> {
-        let written = Written::of(text);
+        let narrow = |c| if ('！'..='９').contains(&c) { char::from((c as u32 - 0xfee0) as u8) } else { c };
+        let folded = String::from_iter(text.chars().map(narrow));
+        let written = Written::of(&folded);
         let values = MARKS.map(|mark| written.as_ref()?.value(mark));
         let Some(written) = written.filter(|_| values != [None; 2]) else {
             return Err(invalid(line, format!("the amount {} is not a number", quoted(text)), self.hint));

@@ -160,6 +160,9 @@ impl Profile {
         if BROKEN_CELLS.contains(&text) {
             return Err(format!("the member {} is a spreadsheet's error", quoted(text)));
         }
+        if text.contains("***") {
+            return Err(format!("the member {} is masked, so several customers may share it", quoted(text)));
+        }
         let is_guest = |number: &str| {
             number == "#N/A" || self.guests.iter().any(|guest| guest.eq_ignore_ascii_case(number))
         };

@@ -7,6 +7,7 @@ use csv::{ByteRecord, Reader, ReaderBuilder};
 
 use crate::error::{TillError, invalid, quoted};
 use crate::text::{self, FileOptions};
+use crate::workbook::FLAW;
 
 const SEPARATORS: [u8; 4] = *b",;\t|";
 /// The header must be among this many rows, and within `HEAD_BYTES`.
@@ -18,7 +19,8 @@ const END: &[u8] = b"\n\x01end\x01\n";
 const ROLES: [&str; 7] = ["reference", "member", "amount", "status", "type", "refunded", "sale"];
 /// The name of a column that is not read. No header has it, since spaces are folded into underscores.
 pub(crate) const UNUSED: &str = " ";
-const ENCODING_HINT: &str = "save the file as UTF-8 or xlsx, or state its encoding with --encoding";
+const ENCODING_HINT: &str =
+    "save the file as UTF-8 or xlsx, or state its encoding with --encoding, such as gbk or utf-8";
 const QUOTE_HINT: &str = "close the quote, and double any quote inside a field";
 
 /// The columns that an importer reads.
@@ -73,6 +75,10 @@ impl FromStr for Columns {
 /// Whether a field labels the row of totals below a spreadsheet.
 pub(crate) fn is_total(text: &str) -> bool {
     const LABELS: &str = "total totals subtotal grandtotal sum summe gesamt gesamtsumme totale totaal razem итого 合计 总计 小计 总和 汇总 共计 本页合计 合計 總計 総計 小計 합계";
+    // Most fields are numbers or dates.
+    if !text.trim_start().starts_with(char::is_alphabetic) {
+        return false;
+    }
     let label = text
         .split(['(', '（'])
         .next()
@@ -88,6 +94,7 @@ fn position(header: &[String], names: &str) -> Option<usize> {
 
 /// Makes header names comparable, whatever their case and the characters between their words.
 pub(crate) fn folded(name: &str) -> String {
+    let name = name.split(FLAW).next().unwrap_or_default();
     let words =
         name.split(|c: char| c.is_whitespace() || c == '_' || c == '-').filter(|word| !word.is_empty());
     words.collect::<Vec<_>>().join("_").to_lowercase()
@@ -129,7 +136,10 @@ fn find_header<const N: usize>(
         return Ok((separator, above, header));
     }
     let found = Vec::from_iter(header.iter().take(20).map(|name| quoted(name))).join(", ");
-    let why = format!("no header has the columns {:?}; the closest row has {found}", missing(&header));
+    let why = format!(
+        "no header has the columns {:?}; the closest row has {found}",
+        Vec::from_iter(missing(&header).iter().filter_map(|names| names.split('|').next()))
+    );
     Err(invalid(1, why, layout.hint))
 }
 
@@ -259,6 +269,20 @@ impl<const N: usize> Rows<N> {
             }
             let values = self.at.map(|at| at.and_then(|at| fields.get(at)).cloned().unwrap_or_default());
             if self.encoding.is_none() {
+                let mut flaws = self
+                    .at
+                    .iter()
+                    .flatten()
+                    .filter_map(|at| Some((&self.header[*at], fields.get(*at)?.rsplit_once(FLAW)?.1)));
+                if let Some((column, flaw)) =
+                    flaws.next().filter(|_| !fields.iter().any(|field| is_total(field)))
+                {
+                    return Err(invalid(
+                        line,
+                        format!("the cell in column {column:?} {flaw}"),
+                        "give each row its own text or number, and save the workbook in a spreadsheet",
+                    ));
+                }
                 return Ok(Some((line, values)));
             }
             if let Some(doubt) = self.doubt.take_if(|_| values.iter().any(|value| !value.is_ascii())) {

@@ -16,7 +16,7 @@ use crate::sale::{Refund, Sale};
 
 pub(crate) const DAILY_LIMIT: u16 = 804;
 const UNKNOWN_SALE: u16 = 903;
-const ABOVE_SALE: u16 = 904;
+pub(crate) const ABOVE_SALE: u16 = 904;
 /// The result codes that one entry can cause. Any other concerns the key or the merchant.
 const OF_ONE_ENTRY: [u16; 6] =
     [ENTRY_CONFLICT, UNKNOWN_SALE, ABOVE_SALE, DAILY_LIMIT, Code::OutOfBounds as u16, Code::Overflow as u16];
@@ -45,6 +45,8 @@ pub(crate) struct Batch {
     pub(crate) rejected: Vec<(usize, u16)>,
     /// The indexes of the refunds to which [`SKIPPED`] applies.
     pub(crate) skipped: Vec<usize>,
+    /// The indexes of the refunds that name no member, and whose sale has no points.
+    pub(crate) unmatched: Vec<usize>,
 }
 
 /// Returns the reference of a further entry about a sale.
@@ -177,9 +179,15 @@ impl Till {
         let plans = Vec::from_iter(sales.iter().map(|sale| self.plan(sale)));
         let plans: Vec<_> = stream::iter(plans).buffered(CONCURRENT_READS).try_collect().await?;
         let skipped = (0..plans.len()).filter(|index| plans[*index].is_none()).collect();
+        let is_unmatched =
+            |at: &usize| sales[*at].member.is_none() && plans[*at].as_ref().is_some_and(Vec::is_empty);
+        let unmatched = (0..plans.len()).filter(is_unmatched).collect();
         let plans = Vec::from_iter(plans.into_iter().map(Option::unwrap_or_default));
-        let mut batch =
-            Batch { skipped, ..self.record_groups(plans.iter().cloned().enumerate().collect()).await? };
+        let mut batch = Batch {
+            skipped,
+            unmatched,
+            ..self.record_groups(plans.iter().cloned().enumerate().collect()).await?
+        };
         let mut renamed = Vec::new();
         for (index, code) in std::mem::take(&mut batch.rejected) {
             if let (ENTRY_CONFLICT, [entry @ Entry { change: Change::Award { .. }, .. }]) =

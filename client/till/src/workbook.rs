@@ -1,5 +1,6 @@
 //! Converts one sheet of an xlsx workbook to CSV, with one line per row.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Write};
 
@@ -13,6 +14,9 @@ const MAX_ROWS: u32 = 1 << 20;
 const MAX_COLUMNS: usize = 16_384;
 /// Stands for a line break within a cell.
 pub(crate) const BREAK: &str = "\u{2028}";
+
+/// Follows the text of a cell that cannot be imported, and precedes the reason.
+pub(crate) const FLAW: char = '\u{1}';
 
 fn unreadable(why: impl std::fmt::Display) -> TillError {
     invalid(1, format!("this is not a readable xlsx workbook: {why}"), "save it again as xlsx or CSV")
@@ -31,15 +35,40 @@ fn number(value: f64) -> String {
     if text.split_once('.').is_some_and(|(_, fraction)| fraction.len() == 3) { text + "0" } else { text }
 }
 
-fn text(cell: &DataRef<'_>) -> String {
+fn text(cell: &DataRef<'_>, format: &str) -> String {
     match cell {
+        // A format such as 000000 shows a member number with its leading zeros.
+        DataRef::Float(value)
+            if *value >= 0.0
+                && value.fract() == 0.0
+                && format.len() < 32
+                && format.bytes().all(|byte| byte == b'0') =>
+        {
+            format!("{:0>1$}", number(*value), format.len())
+        }
         DataRef::Float(value) => number(*value),
-        // The control character keeps a date from passing as a number or an id.
-        DataRef::DateTime(date) => format!("a date\u{1}{}", date.as_f64()),
+        DataRef::DateTime(date) => format!("{}{FLAW}is a date", date.as_f64()),
         other => {
             calamine::Data::from(other.clone()).to_string().replace("\r\n", "\n").replace(['\r', '\n'], BREAK)
         }
     }
+}
+
+/// Returns the positions of a sheet's formulas, unless a spreadsheet has calculated them.
+fn uncalculated(
+    workbook: &mut Xlsx<BufReader<File>>,
+    sheet: &str,
+) -> Result<BTreeSet<(u32, u32)>, TillError> {
+    let mut cells = workbook.worksheet_cells_reader(sheet).map_err(unreadable)?;
+    let mut found = BTreeSet::new();
+    while let Some(cell) = cells.next_cell_with_formula_metadata().map_err(unreadable)? {
+        match (cell.formula, cell.value) {
+            (Some(_), DataRef::Empty) => found.insert(cell.pos),
+            (Some(_), _) => return Ok(BTreeSet::new()),
+            (None, _) => continue,
+        };
+    }
+    Ok(found)
 }
 
 fn check_size(file: &File) -> Result<(), TillError> {
@@ -68,19 +97,28 @@ pub(crate) fn to_csv(file: File, sheet: Option<&str>) -> Result<File, TillError>
             "choose one with --sheet",
         ));
     };
+    let formulas = uncalculated(&mut workbook, name)?;
+    let merged = workbook.merge_cells_by_sheet_name(name).map_err(unreadable)?;
+    let merged =
+        BTreeSet::from_iter(merged.iter().filter(|area| area.end.0 > area.start.0).map(|area| area.start));
     let mut cells = workbook.worksheet_cells_reader(name).map_err(unreadable)?;
     let mut out = BufWriter::new(tempfile::tempfile()?);
     let mut at = (0, 0);
     let mut written = 0;
-    while let Some(cell) = cells.next_cell().map_err(unreadable)? {
+    while let Some((cell, style)) = cells.next_cell_with_style_id().map_err(unreadable)? {
         let (row, column) = cell.get_position();
         if (row, column) < at || row >= MAX_ROWS || column as usize >= MAX_COLUMNS {
             return Err(unreadable("its cells are out of order"));
         }
-        let value = text(cell.get_value()).replace('"', "\"\"");
-        if value.is_empty() {
-            continue;
-        }
+        let format = cells.styles().get(style).and_then(|style| style.number_format.as_ref());
+        let value = match text(cell.get_value(), format.map_or("", |format| &format.format_code))
+            .replace('"', "\"\"")
+        {
+            _ if formulas.contains(&(row, column)) => format!("{FLAW}is a formula without a saved result"),
+            value if value.is_empty() => continue,
+            value if merged.contains(&(row, column)) => format!("{value}{FLAW}is merged over several rows"),
+            value => value,
+        };
         let commas = ",".repeat((column - if row == at.0 { at.1 } else { 0 }) as usize);
         write!(out, "{}{commas}\"{value}\"", "\n".repeat((row - at.0) as usize))?;
         at = (row, column);

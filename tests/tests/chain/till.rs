@@ -293,7 +293,15 @@ fn a_shops_system_and_the_ledger_stay_in_step() {
     assert_eq!(notice(), json!(["sold", "3", "2", false]));
 
     let rotated = cluster.path("rotated.secret");
-    run(&format!("points rotate-secret {} -O {rotated}", cluster.write("members.txt", b"1\n2\n7\n9")));
+    cluster.run(&[
+        "points",
+        "rotate-secret",
+        &cluster.write("members.txt", b"1\n2\n7\n9"),
+        "-O",
+        &rotated,
+        "--key",
+        &shop.key,
+    ]);
     let again = with_file(&format!("connector opening --member-secret {rotated}"), "member,points\n1,100");
     assert_says(&shop.fails(cluster, &words(&again)), "earlier member secret");
 }

@@ -111,10 +111,18 @@ fn validator((address, status): (String, Option<StatusView>)) -> [Cell; 5] {
 pub(super) async fn head(visit: &Visit<'_>) -> Result<Document> {
     let status = &visit.status;
     let age = now_ms().saturating_sub(status.block_time_ms);
+    let age = span(age);
+    let age = match age.split_once(' ') {
+        Some((count, "s")) => tr!("{} s", count),
+        Some((count, "min")) => tr!("{} min", count),
+        Some((count, "h")) => tr!("{} h", count),
+        Some((count, "d")) => tr!("{} d", count),
+        _ => age,
+    };
     let lag = if visit.lag == 0 { tr!("up to date") } else { tr!("{} blocks behind", visit.lag) };
     let figures = vec![
         ("final_height", if status.final_height == 0 { count(0) } else { cells::block(status.final_height) }),
-        ("last_block", Cell::new(tr!("{} ago", span(age)), status.block_time_ms)),
+        ("last_block", Cell::new(tr!("{} ago", age), status.block_time_ms)),
         ("this_view", Cell::new(lag, json!({ "lag_blocks": visit.lag, "validator": status.name }))),
         (
             "validators_connected",

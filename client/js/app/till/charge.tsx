@@ -18,6 +18,8 @@ interface Shown {
 
 const STATES = { waiting: t("Waiting for payment"), done: t("Paid"), failed: t("Expired without payment") };
 const amountOf = ({ points }: Shop, { units, in_points }: Bill): string => (in_points ? quantity(points, units) : money(units));
+const KEPT_RECEIPTS = 2000;
+const paidReceipts = (): string[] => load("receipts") ?? [];
 const watched = new Set<string>();
 
 async function watch({ till }: Shop, name: string): Promise<void> {
@@ -26,7 +28,10 @@ async function watch({ till }: Shop, name: string): Promise<void> {
   for (let shown = load<Shown>(name); shown?.state === "waiting"; shown = load(name)) {
     const { bill } = shown;
     await till.awaitPayment(bill).then(
-      (paid) => save(name, { bill, state: paid ? "done" : "failed", payer: paid?.payer }),
+      (paid) => {
+        if (paid) save("receipts", [...paidReceipts(), bill.reference].slice(-KEPT_RECEIPTS));
+        save(name, { bill, state: paid ? "done" : "failed", payer: paid?.payer });
+      },
       () => sleep(3000),
     );
   }
@@ -50,8 +55,10 @@ export function Charge(): VNode {
       typedAmount(amount, inPoints ? shop.points.decimals : POINT_DECIMALS),
       { inPoints },
     );
+    if (earlier.some(([, shown]) => shown.state === "waiting" && shown.bill.reference === reference))
+      throw new Notice(t("The first code for this receipt can still be paid until it expires. Use another number."));
     // An earlier customer's payment must not pass for this one.
-    if (earlier.some(([, shown]) => shown.bill.reference === reference) || (await shop.till.chain.billPayment(bill)))
+    if (paidReceipts().includes(reference) || (await shop.till.chain.billPayment(bill)))
       throw new Notice(t("This receipt number was used for something else."));
     names("bill.")
       .filter((name) => load<Shown>(name)?.state === "failed")

@@ -109,6 +109,7 @@ function Card({ member }: { member: string }): VNode {
           <div class="hero">
             <p>{t("Member {0}", member)}</p>
             <strong class="figure">{number(balance, points.decimals)}</strong>
+            {!account && balance + pending + debt === 0n && <p>{t("No points yet. Check the number.")}</p>}
             {account && <p>{t("This member's points go to a wallet. Redeem them under Charge.")}</p>}
           </div>
           {pending > 0n && <Row title={t("Available after the return period")}>{number(pending, points.decimals)}</Row>}
@@ -179,6 +180,7 @@ export function Refund({ params }: { params: Values }): VNode {
     setCredited(
       <>
         {outcome(t("Refunded"), done)}
+        <p class="hint">{t("If the sale has earned points, take them back separately.")}</p>
         {isPending && <p class="hint">{t("The points wait for the return period, or repay an earlier refund.")}</p>}
       </>,
     );
@@ -216,7 +218,17 @@ export function Refund({ params }: { params: Values }): VNode {
       </div>
       {credited ??
         (params.kind === "card" ? (
-          <Form button={t("Confirm")} submit={(values) => till.refundRedemption(values.sale).then(show)}>
+          <Form
+            button={t("Confirm")}
+            submit={(values) =>
+              till.refundRedemption(values.sale).then(
+                (done) => show(done.isRepeat ? null : done),
+                (error: WmallError) => {
+                  throw error.code === "not_found" ? new Notice(t("The shop has no points for this receipt number.")) : error;
+                },
+              )
+            }
+          >
             {sale}
           </Form>
         ) : params.kind ? (

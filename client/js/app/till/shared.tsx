@@ -102,7 +102,11 @@ export function EntryForm({
       ))}
       <Form button={button} submit={run}>
         {children}
-        <Field name="reference" label={t("Receipt number")} value={number} />
+        <Field
+          name="reference"
+          label={name === "refund" ? t("New number for this refund") : t("Receipt number")}
+          value={number}
+        />
       </Form>
     </>
   );

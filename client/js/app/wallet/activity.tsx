@@ -3,6 +3,7 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import type { Executed } from "../../src/index.js";
+import { CREDIT } from "../../src/till.js";
 import { quantity, type Session } from "../session.js";
 import { Await, List, Outcome, Page, Row, link, useLoad, useSession, type Values } from "../ui.js";
 import { t, time } from "../words.js";
@@ -33,7 +34,8 @@ async function titleOf(session: Session, { action, sender }: Executed, isCredit:
       ? t("From {0}", await session.name(sender ?? ""))
       : t("To {0}", await session.name(action.payments.transfer.to));
   }
-  if (isCredit) return t("Received");
+  const entries = action && "points" in action && "record" in action.points ? action.points.record.entries : [];
+  if (isCredit) return entries[0]?.reference.startsWith(CREDIT) ? t("Refunded") : t("Received");
   return sender === session.key.address ? t("Spent") : t("Taken back after a refund");
 }
 

@@ -120,7 +120,11 @@ export function PendingList(): VNode | null {
     const pending = load<Pending>(name);
     return (
       pending && (
-        <Row title={pending.title} note={pending.problem ?? STATES[pending.state]} href={link("payment", { name })}>
+        <Row
+          title={pending.title}
+          note={pending.problem ?? (pending.order ? t("Order placed") : STATES[pending.state])}
+          href={link("payment", { name })}
+        >
           {pending.amount}
         </Row>
       )

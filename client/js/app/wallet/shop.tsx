@@ -294,6 +294,11 @@ export function Checkout({ params: { merchant } }: { params: Values }): VNode {
       Promise.all(lines.map(({ product }) => offerOf(session, product))),
     ]);
     if (shop.terms.address_bucket && !session.hasStore) throw new Notice(t("This service cannot pass on delivery addresses."));
+    lines.forEach(({ sku, quantity }, index) => {
+      const { variants, product } = offers[index];
+      const left = variants.find((one) => one.sku === sku)?.available ?? 0;
+      if (left < quantity) throw new Notice(t("{0}: only {1} left.", product.details.name, left));
+    });
     const total = lines.reduce((sum, line, index) => sum + priceOf(offers[index], line), 0n);
     return {
       lines,

@@ -146,7 +146,8 @@ class Network:
             if self._light is None:
                 light = LightClient(self.chain, to_bytes(validator.call("genesis", timeout=6 * QUICK_CALL_S)))
                 self._light = self._light or light
-            status = {name: int(report[name]) for name in ("epoch", "block_time_ms")}
+            numbers = ("epoch", "block_time_ms", "height", "final_height", "connected", "validators")
+            status = {name: int(report[name]) for name in numbers} | {"stalled_ms": int(report.get("stalled_ms", 0))}
             texts = {name: str(report[name]) for name in ("state", "key")}
             peer = Peer(validator, {**status, **texts, "seat": report["seat"]}, self._light, height)
             # A validator that cannot prove its epoch adds nothing to what the client knows.

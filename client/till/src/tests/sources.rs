@@ -50,6 +50,9 @@ fn an_encoding_is_detected_or_named_as_uncertain() {
                 .contains("some lines are UTF-8")
         );
     }
+    assert!(
+        read(&GBK.encode("reference,member,amount\n1,谢伟,5").0, "").unwrap_err().contains("\"谢伟\" in GBK")
+    );
     let named = inspect(&GBK.encode("单号,会员,amount\n1,金卡,5元").0, |options| {
         options.columns = "reference=单号,member=会员".parse().unwrap()
     });
@@ -58,12 +61,12 @@ fn an_encoding_is_detected_or_named_as_uncertain() {
 
 #[test]
 fn a_workbook_gives_the_sales_of_its_csv() {
-    let workbook = |member: &str| {
+    let workbook_with = |member: &str, merged: &str| {
         let text = |at, text| format!(r#"<c r="{at}" t="inlineStr"><is><t>{text}</t></is></c>"#);
         let header = [text("B1", "reference"), text("C1", "member"), text("D1", "amount")].concat();
         let row = |at, reference, amount| {
             format!(
-                r#"<row r="{at}">{reference}<c r="C{at}"><v>{member}</v></c><c r="D{at}"><v>{amount}</v></c></row>"#
+                r#"<row r="{at}">{reference}<c r="C{at}" s="1">{member}</c><c r="D{at}"><v>{amount}</v></c></row>"#
             )
         };
         let rows =
@@ -76,7 +79,8 @@ fn a_workbook_gives_the_sales_of_its_csv() {
         };
         let mut zip = zip::ZipWriter::new(Cursor::new(Vec::new()));
         for (name, content) in [
-            ("_rels/.rels", link("officeDocument", "xl/workbook.xml")),
+            ("xl/styles.xml", r#"<styleSheet><numFmts><numFmt numFmtId="164" formatCode="0000"/></numFmts><cellXfs><xf numFmtId="0"/><xf numFmtId="164" applyNumberFormat="1"/></cellXfs></styleSheet>"#.into()),
+("_rels/.rels", link("officeDocument", "xl/workbook.xml")),
             ("xl/_rels/workbook.xml.rels", link("worksheet", "worksheets/sheet1.xml")),
             (
                 "xl/workbook.xml",
@@ -86,7 +90,7 @@ fn a_workbook_gives_the_sales_of_its_csv() {
             ),
             (
                 "xl/worksheets/sheet1.xml",
-                format!(r#"<worksheet><sheetData><row r="1">{header}</row>{rows}</sheetData></worksheet>"#),
+                format!(r#"<worksheet><sheetData><row r="1">{header}</row>{rows}</sheetData><mergeCells><mergeCell ref="{merged}"/></mergeCells></worksheet>"#),
             ),
         ] {
             zip.start_file(name, zip::write::SimpleFileOptions::default()).unwrap();
@@ -95,6 +99,10 @@ fn a_workbook_gives_the_sales_of_its_csv() {
         zip.finish().unwrap().into_inner()
     };
     let read = |file: &[u8]| inspect(file, |_| ()).map(|export| export.findings.preview);
+    let workbook = |member| workbook_with(&format!("<v>{member}</v>"), "E2:E4");
+    assert!(read(&workbook("42")).unwrap()[0].contains("\"0042\""));
+    assert!(read(&workbook_with("<v>1</v>", "C2:C3")).unwrap_err().contains("merged"));
+    assert!(read(&workbook_with("<f>A1</f><v/>", "E2:E4")).unwrap_err().contains("formula"));
     let csv = "reference,member,amount\n销1,13800138000,3.00\n\nb,13800138000,1.234";
     assert_eq!(read(&workbook("1.3800138E10")).unwrap(), read(csv.as_bytes()).unwrap());
     assert!(read(&workbook("6222021234567890000")).unwrap_err().contains("rounded"));
@@ -122,6 +130,8 @@ fn statuses_items_and_totals_give_the_right_points_or_name_the_cause() {
         ("1,7,\"R$ 1.234,50\"", "", Ok(1234)),
         ("1,7,25 kr\n2,7,kr. 10\n3,7,\"1,50 kr.\"", "", Ok(36)),
         ("1,7,25元\n2,7,￥5", "", Ok(30)),
+        ("1,138****1234,5", "", Err("masked")),
+        ("1,7,１２．５\n2,--,9", "", Ok(12)),
         ("1,7,5k", "", Err("not a number")),
     ] {
         let found = net(&format!("reference,member,amount,status,item\n{rows}"), |options| {

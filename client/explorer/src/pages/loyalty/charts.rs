@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use wmall_chain_api::{ActivityFilter, ChainApiClient, Direction, Feed};
-use wmall_chain_runtime::points::{Event, Program};
-use wmall_ledger::{AssetId, LedgerEvent, Receipt, decode, encode};
+use wmall_chain_runtime::points::{Act, Customer, Event, Program};
+use wmall_ledger::{AssetId, LedgerEvent, Receipt, Transaction, decode, encode};
 use wmall_pages::{Block, Plot, Shape, show_time};
 use wmall_runtime::clock::now_ms;
 
@@ -16,6 +16,8 @@ use crate::site::Visit;
 /// Maximum number of transactions, and of events, from which the charts are computed.
 const MAX_TRANSACTIONS: usize = 10_000;
 const MAX_EVENTS: usize = 400_000;
+/// Maximum size of the transactions that are searched for claims of vouchers.
+const MAX_CLAIM_BYTES: usize = 8 << 20;
 
 /// One UTC day. `redeemed` has all burnt units: redemptions, sales for POINT, and refunds.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -58,6 +60,43 @@ fn members(days: &BTreeMap<u64, Day>) -> Vec<(u64, usize, usize)> {
         (*start, day.customers.len(), returning.count())
     };
     days.iter().map(count).collect()
+}
+
+/// Counts each voucher that was collected since `start` for its wallet.
+async fn merge_vouchers(
+    visit: &Visit<'_>,
+    program: &Program,
+    start: u64,
+    days: &mut BTreeMap<u64, Day>,
+) -> Result<()> {
+    let mut filter = ActivityFilter::default();
+    let is_wallet = |customer: &Vec<u8>| matches!(decode(customer), Ok(Customer::Account(_)));
+    let has_wallets = days.values().any(|day| day.customers.keys().any(is_wallet));
+    let mut bytes = 0;
+    for _ in 0..if has_wallets { MAX_TRANSACTIONS / 100 } else { 0 } {
+        let page = visit.rpc.activity(Feed::Account(program.merchant.into()), filter, 100).await?;
+        for entry in &page.entries {
+            let Some(encoded) = &entry.transaction else { continue };
+            bytes += encoded.0.len();
+            let unsigned = decode::<Transaction>(&encoded.0)?.unsigned;
+            if let Some(Act::Claim { voucher, .. }) = Act::of(&unsigned.body)
+                && decode::<Receipt>(&entry.receipt.0)?.code == 0
+            {
+                let [from, to] =
+                    [voucher, unsigned.sender].map(|account| encode(&Customer::Account(account)));
+                for day in days.values_mut() {
+                    if let Some(entries) = day.customers.remove(&from) {
+                        *day.customers.entry(to.clone()).or_default() += entries;
+                    }
+                }
+            }
+        }
+        filter.before = page.next.filter(|_| page.entries.last().is_some_and(|last| last.time_ms >= start));
+        if filter.before.is_none() || bytes > MAX_CLAIM_BYTES {
+            break;
+        }
+    }
+    Ok(())
 }
 
 /// Returns the blocks of three sections: issued and redeemed, outstanding, and members.
@@ -107,6 +146,7 @@ pub(crate) async fn charts(visit: &Visit<'_>, program: &Program, count: u64) -> 
             break;
         }
     }
+    merge_vouchers(visit, program, start, &mut days).await?;
     let opening = oldest.or(visit.names.assets.get(&asset).map(|asset| asset.supply)).unwrap_or(0);
     supply.push((cut.map_or(start, |ms| ms - ms % DAY_MS), opening as f64 / scale));
     supply.reverse();

@@ -94,7 +94,7 @@ impl Import {
         let mut facts = vec![
             ("units_on_hand", count(totals.stock)),
             ("their_value", cells::point(totals.stock_value)),
-            ("fee", Cell::text(crate::language::word(&fee))),
+            ("fee", Cell::text(crate::language::word(fee))),
         ];
         facts.extend(found);
         Ok((Self { catalogue, merchant, bucket }, summary, facts))
