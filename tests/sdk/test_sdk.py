@@ -32,7 +32,7 @@ from wmall import (
 
 VALIDATORS, CHAIN = os.environ["WMALL_VALIDATORS"].split(","), os.environ["WMALL_CHAIN"]
 SHOP = Key.load(os.environ["WMALL_KEY"])
-FIRST, *SAMPLES = map(json.loads, (Path(__file__).parent / "vectors.jsonl").read_text().splitlines())
+FIRST, *SAMPLES = map(json.loads, (Path(__file__).parent / "vectors.jsonl").read_bytes().splitlines())
 
 
 def text(data):
