@@ -127,7 +127,9 @@ async function serveMembers(customer, till) {
   await till.tap("Confirm", { sale: `sale-${till.locale}`, amount: "50" });
   await till.sees("Taken back");
   await till.tab("Charge");
-  await till.tap("Show code", { amount: "30", kind: "points" });
+  await till.tap("Show code", { amount: "3", reference: `bill-${till.locale}` });
+  await till.sees("This receipt number was used for something else.");
+  await till.tap("Show code", { amount: "30", kind: "points", reference: `gift-${till.locale}` });
   await customer.scan(till);
   await customer.tap("Pay");
   await till.sees("Paid", points(till, 30));
@@ -284,6 +286,10 @@ async function readConsoleInChinese() {
   }
   const [ms, shown] = await page.locator("[data-ms]").first().evaluate((cell) => [Number(cell.dataset.ms), cell.textContent]);
   assert.ok(shown.endsWith(new Date(ms + 8 * 3_600_000).toISOString().slice(11, 19)), shown);
+  // Two wallets and two cards have been served. The four vouchers count for their wallets.
+  const figures = await page.evaluate((path) => globalThis.fetch(path).then((response) => response.json()), `/merchants/${shop}?format=json`);
+  const active = Math.max(...figures.members_by_day.active.map(([, count]) => count));
+  assert.ok(active >= 2 && active <= 4, `${active} active members`);
 }
 
 await run(async () => {
