@@ -40,6 +40,9 @@ async function serveCustomers(shop, alice) {
   const file = { name: "till.csv", mimeType: "text/csv", buffer };
   await shop.act(shopPath, "Upload till export", { file }, "Record 3 sales", "imported");
   await shop.inspect("import");
+  const refund = { ...file, buffer: Buffer.from("reference,member,amount,refund of\nf1,,-5,unknown\n") };
+  await shop.act(shopPath, "Upload till export", { file: refund }, "Record", "imported");
+  await shop.sees("the refund changes nothing");
   await shop.act(shopPath, "Refund", { sale: "s2", reference: "r1" }, "Take back the remaining points");
   await shop.act(shopPath, "Offer link", { customer: "7", account: alice.address }, "Offer");
   await shop.act(shopPath, "Set rate", { price: "0.0105" }, "0.0105 POINT");

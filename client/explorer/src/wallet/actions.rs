@@ -59,6 +59,7 @@ enum State {
     Imported {
         recorded: u64,
         repeated: u64,
+        warnings: Vec<String>,
     },
     /// With the transaction that may still execute and its expiry time, if any.
     Failed(PageError, Option<(Hex, u64)>),
@@ -186,12 +187,18 @@ impl Action {
             Plan::Own(plan, checkout) => Box::pin(send(site, &key, *plan, checkout.as_deref())).await,
             Plan::Catalogue(import) => {
                 let updated = Box::pin(import.run(site, &key)).await?;
-                Ok(State::Imported { recorded: updated.changed, repeated: updated.unchanged })
+                Ok(State::Imported {
+                    recorded: updated.changed,
+                    repeated: updated.unchanged,
+                    warnings: Vec::new(),
+                })
             }
             Plan::Decision(decision) => Ok(Box::pin(decide(site, &key, *decision)).await),
             Plan::Import(parts) => {
                 let (mut export, program, secret) = *parts;
                 let till = Till { chain: site.chain.clone(), key, program, secret };
+                // The review has shown these. Recording adds those about skipped refunds.
+                export.findings.warnings.clear();
                 let sent = Box::pin(export.record(&till, |done| {
                     drop(self.state.send_replace(State::Running(done.recorded + done.repeated)))
                 }))
@@ -200,11 +207,15 @@ impl Action {
                     "Remove the cause, and upload the file again. Rows that are recorded do not count twice.";
                 let (sent, rejected) =
                     sent.map_err(|why| PageError { code: "no_effect", ..invalid(why).hint(hint) })?;
+                let warnings = export.findings.warnings;
                 check_rows(&rejected).map_err(|error| PageError {
                     code: "no_effect",
+                    reason: warnings
+                        .iter()
+                        .fold(error.reason.clone(), |all, warning| format!("{all}; {warning}")),
                     ..error.hint("All other rows are recorded.")
                 })?;
-                Ok(State::Imported { recorded: sent.recorded, repeated: sent.repeated })
+                Ok(State::Imported { recorded: sent.recorded, repeated: sent.repeated, warnings })
             }
         }
     }
@@ -234,12 +245,16 @@ impl Action {
                 Block::text(next),
                 Block::Links(vec![("decision_file", format!("{path}/decision")), home]),
             ],
-            State::Imported { recorded, repeated } => {
+            State::Imported { recorded, repeated, warnings } => {
                 let counts = Block::Facts(vec![
                     ("recorded_now", count(recorded)),
                     ("recorded_before", count(repeated)),
                 ]);
-                vec![status("imported", "stable"), counts, Block::Links(vec![home])]
+                [status("imported", "stable"), counts]
+                    .into_iter()
+                    .chain(warnings.into_iter().map(Block::Notice))
+                    .chain([Block::Links(vec![home])])
+                    .collect()
             }
             State::Failed(error, None) => {
                 [&[status("failed", "danger")][..], &error.blocks(), &[Block::Links(vec![home])]].concat()
