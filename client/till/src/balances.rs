@@ -69,7 +69,7 @@ pub struct Comparison {
 pub struct Balances {
     /// The line and the points of each member, with nine decimals.
     members: BTreeMap<String, (u64, i128)>,
-    /// How it was read.
+    /// The file's encoding, preview, warnings and bad rows.
     pub findings: Findings,
 }
 

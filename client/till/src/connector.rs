@@ -246,7 +246,7 @@ impl Connector {
     ///
     /// # Errors
     ///
-    /// As [`Self::bind`], and if `source` is incomplete.
+    /// Fails like [`Self::bind`], if the profile lacks `[webhook]` or needs `public_url`, or if notices cannot start.
     pub async fn bind_to(till: Till, options: ConnectorOptions, source: Source) -> io::Result<Self> {
         let ConnectorOptions { directory, listen, tls, webhook_secret, per } = options;
         let at =

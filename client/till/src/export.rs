@@ -83,7 +83,7 @@ pub struct Export {
     sales: Spool<Placed>,
     /// What the export contains.
     pub totals: Totals,
-    /// How it was read.
+    /// The file's encoding, preview, warnings and bad rows.
     pub findings: Findings,
     /// The columns that are not read.
     pub ignored_columns: Vec<String>,

@@ -91,7 +91,7 @@ impl<M> Sale<M> {
     }
 }
 
-/// What a till states. Amounts have nine decimals.
+/// A parsed row or webhook, before its amounts are converted to points. Amounts have nine decimals.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub(crate) struct Statement {
     pub(crate) reference: String,

@@ -14,7 +14,7 @@ const MAX_BYTES: u64 = 8 << 30;
 /// The bytes within which a text must have the end of a line.
 const START: u64 = 4 << 20;
 
-/// What a file does not reveal about itself.
+/// Format options for a file whose decimal mark, encoding or sheet cannot be detected.
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
 pub struct FileOptions {

@@ -25,7 +25,7 @@ const ATTEMPTS: u32 = 3;
 pub(crate) const CONCURRENT_READS: usize = 4;
 pub(crate) const SKIPPED: &str = "the refund is skipped, because its sale was recorded with a refunded total; if that total lacks it, import the sale again with the new total";
 
-/// The means to record a merchant's sales.
+/// The connection and the keys that record a merchant's sales.
 pub struct Till {
     /// The connection to the ledger.
     pub chain: Arc<ChainClient>,

@@ -102,7 +102,7 @@ pub(crate) fn to_csv(file: File, sheet: Option<&str>) -> Result<File, TillError>
     let merged =
         BTreeSet::from_iter(merged.iter().filter(|area| area.end.0 > area.start.0).map(|area| area.start));
     let mut cells = workbook.worksheet_cells_reader(name).map_err(unreadable)?;
-    let mut out = BufWriter::new(tempfile::tempfile()?);
+    let mut out = BufWriter::new(crate::repeats::temporary()?);
     let mut at = (0, 0);
     let mut written = 0;
     while let Some((cell, style)) = cells.next_cell_with_style_id().map_err(unreadable)? {

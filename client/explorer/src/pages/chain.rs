@@ -12,7 +12,7 @@ use super::path::ROWS;
 use crate::cells::{self, badge, count, none};
 use crate::error::Result;
 use crate::http::Params;
-use crate::language::tr;
+use crate::language::{fill, tr};
 use crate::names::short;
 use crate::site::Visit;
 
@@ -112,13 +112,9 @@ pub(super) async fn head(visit: &Visit<'_>) -> Result<Document> {
     let status = &visit.status;
     let age = now_ms().saturating_sub(status.block_time_ms);
     let age = span(age);
-    let age = match age.split_once(' ') {
-        Some((count, "s")) => tr!("{} s", count),
-        Some((count, "min")) => tr!("{} min", count),
-        Some((count, "h")) => tr!("{} h", count),
-        Some((count, "d")) => tr!("{} d", count),
-        _ => age,
-    };
+    let age = age
+        .split_once(' ')
+        .map_or(age.clone(), |(count, unit)| fill(&format!("{{}} {unit}"), &[count.into()]));
     let lag = if visit.lag == 0 { tr!("up to date") } else { tr!("{} blocks behind", visit.lag) };
     let figures = vec![
         ("final_height", if status.final_height == 0 { count(0) } else { cells::block(status.final_height) }),

@@ -40,7 +40,7 @@ pub struct Catalogue {
     pub totals: CatalogueTotals,
     /// Whether it has descriptions or images that must be stored.
     pub needs_store: bool,
-    /// How it was read.
+    /// The file's encoding, preview, warnings and bad rows.
     pub findings: Findings,
 }
 

@@ -37,7 +37,7 @@ impl SourceArgs {
     }
 }
 
-/// What a file does not reveal about itself.
+/// Format options for a file whose decimal mark, encoding or sheet cannot be detected.
 #[derive(Debug, Args)]
 pub(crate) struct FileArgs {
     /// Decimal mark of the numbers. [default: detected]
