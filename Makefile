@@ -3,7 +3,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help app demo build one compat rustdoc docs record-chains check-rust check-scripts test test-all test-real test-deploy s3-conformance quick check fix audit bench bench-chain soak vectors fuzz dist tools test-tools sdk-tools deploy-tools peers codecs
+.PHONY: help app contracts demo build one compat rustdoc docs record-chains check-rust check-scripts test test-all test-real test-deploy s3-conformance quick check fix audit bench bench-chain soak vectors fuzz dist tools test-tools sdk-tools deploy-tools peers codecs
 
 # TLS seeds its random numbers from the operating system. The library's default, CPU jitter, costs every process 70 ms.
 export AWS_LC_SYS_NO_JITTER_ENTROPY := 1
@@ -108,7 +108,10 @@ check-scripts: sdk-tools
 	client/js/node_modules/.bin/tsc -p client/js/app
 	client/js/app/build.sh target/app
 	@for file in target/app/*; do cmp -s $$file client/explorer/assets/app/$${file##*/} || { echo "$${file##*/} is out of date; run \`make app\`" >&2; exit 1; }; done
-	client/js/node_modules/.bin/eslint -c client/js/eslint.config.js client/js tests/sdk tests/compat tests/releases tests/browser/*.mjs
+	client/js/node_modules/.bin/eslint -c client/js/eslint.config.js client/js tests/sdk tests/compat tests/releases tests/browser/*.mjs client/contracts
+	client/js/node_modules/.bin/tsc -p client/contracts
+	node client/contracts/build.mjs target/contracts
+	@diff -r target/contracts client/contracts/build || { echo "the compiled contracts are out of date; run \`make contracts\`" >&2; exit 1; }
 
 rustdoc: # Check the code without the features for tests. Rustdoc reuses that work, checks its links, and writes JSON.
 	$(CARGO) check $(PROFILE) $(RELEASED) --color never 2>&1 | awk '{ print } /^warning: .* generated / { found = 1 } END { exit found }'
@@ -144,6 +147,9 @@ codecs: ## Generate the codecs of the Python and TypeScript SDKs from the Rust t
 app: sdk-tools ## Bundle the phone wallet and the till screen into the explorer's assets
 	client/js/app/build.sh client/explorer/assets/app
 
+contracts: sdk-tools ## Compile the example contracts and the Solidity contracts
+	node client/contracts/build.mjs client/contracts/build
+
 audit: ## Check the licences, sources and bans of all dependencies
 	@command -v cargo-deny >/dev/null || test -x $(TOOLS)/bin/cargo-deny \
 	  || python3 -m pip install -q --no-deps --only-binary :all: --require-hashes --target $(TOOLS) -r tests/tools.txt \
@@ -151,14 +157,14 @@ audit: ## Check the licences, sources and bans of all dependencies
 	$(CARGO) fetch --locked
 	PATH="$$PATH:$(TOOLS)/bin" $(CARGO) deny --offline check bans licenses sources
 
-bench: tools $(PEERS) ## Run benchmarks and their baselines; results are in docs/benchmarks.md
+bench: tools $(PEERS) $(if $(filter contracts,$(BENCH)),sdk-tools) ## Run benchmarks and their baselines; results are in docs/benchmarks.md
 	$(CARGO) build --release -p wmall-cli
 	$(if $(filter older,$(BENCH)),test -x $(OLD_BIN) || PROFILE=release ./tests/older.sh $(OLD))
 	PATH="$(TOOLS)/peers/bin:$$PATH" WMALL_BIN=$(RELEASE) WMALL_OLD_BIN=$(OLD_BIN) \
 	  $(CARGO) run --release -p wmall-benches $(if $(filter peers batches gateway ranges state wan,$(BENCH)),--features peers) -- $(BENCH)
 
 bench-chain: ## Run all ledger and archive benchmarks at all sizes (about 40 minutes, 11 GiB of memory)
-	for name in ledger transfers allowances due points equity mall privacy explorer opaque state archive recovery snapshots; do $(MAKE) bench BENCH=$$name; done
+	for name in ledger transfers allowances due contracts points equity mall privacy explorer opaque state archive recovery snapshots; do $(MAKE) bench BENCH=$$name; done
 	for name in state snapshots; do WMALL_LEAVES=10000000 $(MAKE) bench BENCH=$$name; done
 	WMALL_VALIDATORS=7 WMALL_TRANSACTIONS=20000 $(MAKE) bench BENCH=ledger
 	WMALL_VALIDATORS=21 WMALL_TRANSACTIONS=4000 $(MAKE) bench BENCH=ledger
@@ -223,11 +229,12 @@ tools: # Install the build tools
 	@command -v $(CARGO) >/dev/null || { echo "cargo is missing; see rust-toolchain.toml" >&2; exit 1; }
 	@grep -qw avx2 /proc/cpuinfo || echo "note: this CPU lacks AVX2, so Reed-Solomon coding will be slow" >&2
 
-sdk-tools: # Install what builds and checks the Python and TypeScript SDKs
+sdk-tools: # Install what builds and checks the SDKs and the contracts
 	@$(NEED); need node nodejs; need npm npm
 	@cmp -s tests/sdk/requirements.txt $(TOOLS)/python/requirements.txt || { python3 -m venv $(TOOLS)/python \
 	  && $(TOOLS)/python/bin/pip install -q -r tests/sdk/requirements.txt && cp tests/sdk/requirements.txt $(TOOLS)/python/; }
-	@cd client/js && { test node_modules -nt package-lock.json || npm ci --silent --no-audit --no-fund; }
+	@for project in client/js client/contracts; do \
+	  (cd $$project && { test node_modules -nt package-lock.json || npm ci --silent --no-audit --no-fund; }); done
 
 test-tools: tools sdk-tools ## Install the additional tools for `test-all` and `soak`
 	@$(NEED); need promtool prometheus; need amtool prometheus-alertmanager; \

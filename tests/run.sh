@@ -4,6 +4,7 @@
 # A test belongs to `test` unless it has `#[ignore = "TIER: reason"]`. Each cluster test is a job, and so is each
 # crate's set of unit tests. Cluster tests mostly wait, so WMALL_LANES jobs (default 4) run concurrently.
 # WMALL_SHARE=I/N selects every Nth test of `soak` and `real`, from the Ith on, except those that are `too long for CI`.
+# WMALL_PART=I/N likewise selects every Nth test of `test-all`.
 # WMALL_BIN replaces the program under test.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -63,8 +64,9 @@ in_lanes() { xargs -r -d '\n' -n 1 -P "$1" bash -c 'run "$1"' run; }
 tests/build.sh "$pattern" >"$logs/binaries"
 SECONDS=0
 # The longest jobs start first, so that the workers finish at about the same time.
-list_jobs | LC_ALL=C sort | awk -F '\t' -v share="${WMALL_SHARE:-0/1}" '
-  BEGIN { split(share, part, "/") }
+list_jobs | LC_ALL=C sort | awk -F '\t' -v share="${WMALL_SHARE:-0/1}" -v of_all="${WMALL_PART:-0/1}" '
+  BEGIN { split(share, part, "/"); split(of_all, turn, "/") }
+  $2 == "test-all" && counted++ % turn[2] != turn[1] % turn[2] { next }
   part[2] > 1 && $3 ~ /^too long for CI/ { next }
   ($2 == "soak" || $2 == "real") && shared++ % part[2] != part[1] % part[2] { next }
   { print ($2 != "test" || $1 ~ /^(archive|crash|upgrade|capacity|releases|wmall_(chain|chain_runtime|state)$)/ ? 0 : 1) "\t" $0 }' \

@@ -24,17 +24,17 @@ const ROUNDS: usize = 15;
 const ORDERS: usize = 100_000;
 /// Longer than it takes to place all orders.
 const ACCEPT_S: u64 = 120;
-const POINT: AssetId = AssetId(1);
+pub(crate) const POINT: AssetId = AssetId(1);
 
-struct Net {
-    devnet: Devnet,
-    chain: ChainClient,
+pub(crate) struct Net {
+    pub(crate) devnet: Devnet,
+    pub(crate) chain: ChainClient,
     keys: Vec<KeyFile>,
     nonce: u64,
 }
 
 impl Net {
-    async fn up(directory: &Path, binary: &Path, protocol: u16) -> Result<Self> {
+    pub(crate) async fn up(directory: &Path, binary: &Path, protocol: u16) -> Result<Self> {
         let mut options =
             UpOptions { validators: 4, metadata: 1, data: 3, detach: false, ..UpOptions::default() };
         options.settings.segment_blocks = 0;
@@ -59,11 +59,11 @@ impl Net {
         Ok(net)
     }
 
-    fn key(&self, name: &str) -> Result<KeyFile> {
+    pub(crate) fn key(&self, name: &str) -> Result<KeyFile> {
         Ok(KeyFile::load(&self.devnet.layout().key(name))?)
     }
 
-    async fn as_shop(&self, body: Body) -> Result<()> {
+    pub(crate) async fn as_shop(&self, body: Body) -> Result<()> {
         Ok(self.chain.planner(&self.key("merchant-1")?).run(body).await.map(drop)?)
     }
 
@@ -82,7 +82,7 @@ impl Net {
     }
 
     /// Sends `rounds` transactions from each account, and returns their rate. `make` gets a payee and the nonce.
-    async fn send(&mut self, rounds: usize, make: impl Fn(AccountId, u64) -> Body) -> Result<f64> {
+    pub(crate) async fn send(&mut self, rounds: usize, make: impl Fn(AccountId, u64) -> Body) -> Result<f64> {
         let id = self.chain.genesis().id();
         let nonces = self.nonce..self.nonce + rounds as u64;
         self.nonce = nonces.end;
@@ -117,7 +117,7 @@ impl Net {
         Ok((rounds * ACCOUNTS) as f64 / started.elapsed().as_secs_f64())
     }
 
-    async fn transfers(&mut self) -> Result<f64> {
+    pub(crate) async fn transfers(&mut self) -> Result<f64> {
         self.send(ROUNDS, |to, _| assets::Act::Transfer { asset: POINT, outputs: vec![(to, 1)] }.body()).await
     }
 
@@ -187,7 +187,14 @@ impl Net {
     }
 }
 
-fn compare(report: &mut Report, what: &str, rate: f64, against: &str, reference: f64, wanted: f64) {
+pub(crate) fn compare(
+    report: &mut Report,
+    what: &str,
+    rate: f64,
+    against: &str,
+    reference: f64,
+    wanted: f64,
+) {
     report.share(
         what,
         format!("{rate:.0}/s"),

@@ -31,6 +31,11 @@ impl Ledger {
     /// Executes one block, in which every action must succeed. Returns the milliseconds, and the number of scheduled
     /// actions that ran.
     pub(crate) fn run(&mut self, actions: &[(PublicKey, Body)]) -> Result<(f64, usize)> {
+        self.run_expecting(actions, 0)
+    }
+
+    /// Like [`Self::run`], for actions that have this result code.
+    pub(crate) fn run_expecting(&mut self, actions: &[(PublicKey, Body)], code: u16) -> Result<(f64, usize)> {
         let (chain, mut transactions) = (self.genesis.id(), Vec::new());
         for (key, body) in actions {
             let sender = if self.genesis.council.keys.contains(key) { council() } else { AccountId::of(key) };
@@ -56,7 +61,7 @@ impl Ledger {
         let failed = done
             .outcomes
             .iter()
-            .find(|outcome| !matches!(outcome, Outcome::Done(receipt) if receipt.code == 0));
+            .find(|outcome| !matches!(outcome, Outcome::Done(receipt) if receipt.code == code));
         ensure!(failed.is_none(), "an action failed or was put off: {failed:?}");
         for (key, value) in done.writes {
             match value {

@@ -11,6 +11,7 @@ mod batches;
 mod business;
 mod child;
 mod consensus;
+mod contracts;
 mod disk;
 mod equity;
 mod escrow;
@@ -167,6 +168,9 @@ fn main() -> Result<()> {
     if which.is("allowances") {
         runtime.block_on(business::allowances(folder.path(), Path::new(&binary), &mut report))?;
     }
+    if which.is("contracts") {
+        runtime.block_on(contracts::run(folder.path(), Path::new(&binary), &mut report))?;
+    }
     if which.is("due") {
         runtime.block_on(business::due(folder.path(), Path::new(&binary), &mut report))?;
     }
@@ -190,6 +194,7 @@ fn main() -> Result<()> {
         "planner",
         "allowances",
         "due",
+        "contracts",
         "consensus",
         "equity",
         "state",

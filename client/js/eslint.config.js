@@ -2,7 +2,7 @@
 import js from "@eslint/js";
 import typescript from "typescript-eslint";
 
-const names = ["console", "process", "fetch", "URL", "Buffer", "AbortController", "setTimeout", "document"];
+const names = ["console", "process", "fetch", "URL", "Buffer", "AbortController", "setTimeout", "document", "WebAssembly"];
 
 export default [
   { ignores: ["**/dist/"] },

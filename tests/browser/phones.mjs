@@ -15,6 +15,8 @@ const holdings = (account) => Object.fromEntries(JSON.parse(wmall("chain", "acco
 function openShop() {
   ["addresses", "products"].forEach((bucket) => wmall("bucket", "create", bucket));
   owner("mall", "open", "--address-bucket", "addresses");
+  const stampCard = new URL("../../client/contracts/build/stamp-card.wasm", import.meta.url).pathname;
+  owner("contract", "deploy", stampCard, "1", "9", "1", "--name", "Stamps 集点卡");
   owner("points", "secret", "-O", `${net}/member.secret`);
   writeFileSync(`${net}/tea.png`, readFileSync(new URL("../../client/explorer/assets/app/icon.png", import.meta.url)));
   const rows = "6901,Green tea 龙井绿茶,Tea,0.50,99,<b>Picked</b> in spring,tea.png\n6902,Green table 绿色茶几,Home,80.00,2,,";
@@ -177,6 +179,15 @@ async function move(customer, friend) {
   await friend.sees("0.25 POINT");
 }
 
+async function collectStamp(customer) {
+  await customer.page.goto(`${origin}/app/#contract?id=1&method=buy&amount=`);
+  await customer.tap("Continue", { amount: "0.01" });
+  await customer.sees("Tea House · Stamps 集点卡", `${customer.t("Expected result")}1`);
+  await customer.inspect("contract");
+  await customer.tap("Pay");
+  await customer.sees("Done");
+}
+
 async function buyAndReturn(customer) {
   await customer.tab("Shops");
   await customer.sees("绿色茶几");
@@ -277,7 +288,7 @@ async function closeDay(till) {
 async function readConsoleInChinese() {
   const merchant = await User.withWalletIn("zh-CN", "--key", keyOf("merchant-1"));
   const { page } = merchant;
-  const pages = ["/", "/mall", "/do/award", "/do/upload_till_export", ...["", "/staff", "/statements"].map((tab) => `/merchants/${shop}${tab}`)];
+  const pages = ["/", "/mall", "/contracts", "/contracts/1", "/do/call_contract?contract=1", "/evm", "/do/award", "/do/upload_till_export", ...["", "/staff", "/statements"].map((tab) => `/merchants/${shop}${tab}`)];
   for (const path of [...pages, ...["", "/catalogue", "/orders", "/sales", "/reports"].map((tab) => `/shops/${shop}${tab}`), "/orders/1"]) {
     assert.equal(await merchant.open(path), 200, path);
     const labels = await page.locator("h2, th, dt, nav a, button, label > span, small, .buttons a, .badge, .text, figcaption").allTextContents();
@@ -307,6 +318,7 @@ await run(async () => {
     await serveMembers(customer, till);
     await move(customer, friend);
     await buyAndReturn(customer);
+    await collectStamp(customer);
     await recover(customer, friend);
   }));
   await Promise.all([...casts.map(({ till }) => closeDay(till)), readConsoleInChinese()]);

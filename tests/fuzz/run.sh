@@ -3,7 +3,8 @@
 set -euo pipefail
 cd "$(dirname "$0")"
 seconds=${1:-60}
-for target in codec request journal segment proof join consensus ledger validator rpc sealed zero_knowledge; do
+install -D -m 644 -t corpus/contract ../../client/contracts/build/*.wasm
+for target in codec request journal segment proof join consensus ledger validator rpc sealed zero_knowledge contract; do
   mkdir -p corpus/"$target" regressions/"$target"
   # cargo-fuzz needs nightly flags; RUSTC_BOOTSTRAP makes the stable compiler accept them.
   RUSTC_BOOTSTRAP=1 cargo fuzz run --fuzz-dir . -s none "$target" corpus/"$target" regressions/"$target" -- \

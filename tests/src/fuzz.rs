@@ -25,7 +25,7 @@ use wmall_rbft::{
 pub type Target = (&'static str, fn(&[u8]));
 
 /// All fuzz targets.
-pub const TARGETS: [Target; 12] = [
+pub const TARGETS: [Target; 13] = [
     ("codec", frames_and_answers),
     ("request", every_request),
     ("journal", journal),
@@ -36,6 +36,7 @@ pub const TARGETS: [Target; 12] = [
     ("ledger", ledger),
     ("validator", wmall_chain::read_any_frame),
     ("rpc", calls),
+    ("contract", contract),
     ("sealed", sealed),
     ("zero_knowledge", zero_knowledge),
 ];
@@ -337,5 +338,27 @@ pub fn consensus(bytes: &[u8]) {
         if let Ok(verified) = verify(rules, from, decoded) {
             inputs.push(Input::Message(verified));
         }
+    }
+}
+
+/// A module that the instrumenter accepts must compile, and its methods must stop within their limit.
+pub fn contract(bytes: &[u8]) {
+    use wmall_wasm::{Function, Host, Program, Stop};
+    struct Left(u64);
+    impl Host for Left {
+        fn charge(&mut self, work: u64) -> Result<u64, Stop> {
+            self.0 = self.0.checked_sub(work).ok_or(Stop)?;
+            Ok(self.0)
+        }
+
+        fn call(&mut self, _: Function, _: &[&str]) -> Result<String, Stop> {
+            Ok("1".into())
+        }
+    }
+    let Ok(module) = wmall_wasm::instrument(bytes) else { return };
+    let program = Program::compile(bytes).unwrap();
+    for method in &module.methods {
+        let [first, second] = [0; 2].map(|_| program.run(Some(method), &mut Left(5000)));
+        assert!(first == second && (first.result.is_err() || first.steps <= 40_000));
     }
 }

@@ -1,6 +1,7 @@
 //! Shared harness for the cluster tests: a devnet of real processes, driven through the CLI as a user would.
 //! `WMALL_BIN`, which `tests/run.sh` sets, names the binary under test.
 
+pub mod anvil;
 pub mod batch_load;
 pub mod beside;
 pub mod bridge;

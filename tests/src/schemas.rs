@@ -16,7 +16,10 @@ struct Document {
 }
 
 static DOCUMENT: LazyLock<Document> = LazyLock::new(|| {
-    let document: Value = serde_json::from_str(include_str!("../../docs/schemas.json")).unwrap();
+    let document: Value = serde_json::from_str(
+        &std::fs::read_to_string(crate::repository().join("docs/schemas.json")).unwrap(),
+    )
+    .unwrap();
     let commands = document["properties"].as_object().unwrap().keys().cloned().collect();
     let (mut schemas, mut compiler) = (Schemas::new(), Compiler::new());
     compiler.add_resource(NAME, document).unwrap();

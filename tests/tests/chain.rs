@@ -4,7 +4,9 @@
 pub(crate) mod assets;
 mod association;
 mod channels;
+mod contracts;
 mod equity;
+mod evm;
 mod explorer;
 mod full_disk;
 mod load;

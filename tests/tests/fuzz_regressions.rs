@@ -27,6 +27,7 @@ fn seeds(target: &str) -> Vec<Vec<u8>> {
             let answer: Result<Response, RpcError> = Err(RpcError::not_found("chunk").hint("look elsewhere"));
             vec![codec::encode(&request), codec::encode_frame(&request), codec::encode(&answer)]
         }
+        "contract" => vec![fs::read(repository().join("client/contracts/build/stamp-card.wasm")).unwrap()],
         "request" => vec![codec::encode(&(PoolId(1), ChunkId([7; 32]), [9u8; 16])), vec![1; 200]],
         "journal" | "segment" => vec![bytes(1, 200), [&64u16.to_le_bytes()[..], b"WREC\x02\x01"].concat()],
         "proof" => {

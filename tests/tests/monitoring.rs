@@ -197,7 +197,7 @@ fn systemd_takes_the_units_and_hears_of_a_node() {
     let folder = tempfile::tempdir().unwrap();
     let units = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/systemd");
     let program = wmall_tests::binary().display().to_string();
-    for role in ["metadata-node", "data-node", "validator", "gateway"] {
+    for role in ["metadata-node", "data-node", "validator", "gateway", "evm-signer", "evm-gateway"] {
         let name = format!("wmall-{role}@.service");
         let text = std::fs::read_to_string(units.join(&name)).unwrap();
         let path = folder.path().join(format!("wmall-{role}@test.service"));

@@ -18,7 +18,8 @@ const EDGES: &[(&str, &[&str])] = &[
     ("wmall-rbft", &[]),
     ("wmall-ledger", &["wmall-rbft"]),
     ("wmall-proofs", &[]),
-    ("wmall-chain-runtime", &["wmall-ledger", "wmall-proofs", "wmall-rbft"]),
+    ("wmall-wasm", &[]),
+    ("wmall-chain-runtime", &["wmall-ledger", "wmall-proofs", "wmall-rbft", "wmall-wasm"]),
     ("wmall-archive", &["wmall-proto", "wmall-ledger", "wmall-rbft"]),
     ("wmall-rbft-sim", &["wmall-rbft"]),
     ("wmall-journal", &[]),
@@ -152,6 +153,17 @@ const EDGES: &[(&str, &[&str])] = &[
             "wmall-runtime",
         ],
     ),
+    (
+        "wmall-evm",
+        &[
+            "wmall-chain-api",
+            "wmall-chain-base",
+            "wmall-chain-runtime",
+            "wmall-client",
+            "wmall-ledger",
+            "wmall-runtime",
+        ],
+    ),
     ("wmall-devnet", &["*"]),
     ("wmall-cli", &["*"]),
     ("wmall-tests", &["*"]),
@@ -160,6 +172,7 @@ const EDGES: &[(&str, &[&str])] = &[
 
 /// Crates that contain only pure logic. They must not depend, even indirectly, on any crate in `IMPURE`.
 const PURE: &[&str] = &[
+    "wmall-wasm",
     "wmall-proto",
     "wmall-kv",
     "wmall-manifest",

@@ -230,4 +230,7 @@ pub struct BacklogView {
     pub failed: Vec<String>,
     /// Number of disputes that have used more than half of their time for a ruling.
     pub late_disputes: u64,
+    /// The problems of the EVM bridge and the stablecoin gateways.
+    #[serde(default)]
+    pub evm: Vec<String>,
 }

@@ -3,7 +3,7 @@
 use wmall_rbft::Time;
 
 use crate::allowance::{self, Allowance, WORK_UNIT};
-use crate::block::Event;
+use crate::block::{Event, Skipped};
 use crate::context::{Ran, TRANSACTION_WORK};
 use crate::fault::Fault;
 use crate::fees::FeeRule;
@@ -115,6 +115,14 @@ impl<'a> Bill<'a> {
             own.left.max(self.after(own, allowance::EXEMPT_UNITS).map_or(0, |_| allowance::EXEMPT_UNITS))
         });
         units.saturating_mul(WORK_UNIT).saturating_add(WORK_UNIT - 1).min(TRANSACTION_WORK)
+    }
+
+    /// Returns why the payer cannot pay for this much work.
+    pub(crate) fn obstacle_to(&self, work: u64) -> Option<Skipped> {
+        (work > self.max_work()).then(|| match self.allowance {
+            Some(_) => Skipped::NotPermitted,
+            None => Skipped::CannotPay { fee: self.price.least.saturating_add(self.fee_for(work)) },
+        })
     }
 
     fn fee_for(&self, work: u64) -> u64 {

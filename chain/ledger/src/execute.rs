@@ -307,6 +307,9 @@ fn is_suspended(state: &Overlay<'_>, rules: &Rules, unsigned: &Unsigned) -> bool
 /// Returns why the next block would skip a transaction because of its signers, fee or permit, or `None` if it
 /// would not. The caller checks the nonce and the expiry, since only it knows the other pending transactions.
 ///
+/// A transaction that cannot pay for its [declared work](Runtime::declared_work) counts as skipped too. It would fail,
+/// after taking the room of others in a block.
+///
 /// # Errors
 ///
 /// Returns [`StateError`] if the state cannot be read or holds a corrupt value.
@@ -338,6 +341,8 @@ pub fn would_skip(
         && !is_free()
     {
         Some(Skipped::NotPermitted)
+    } else if let work @ 1.. = runtime.declared_work(&unsigned.body) {
+        Bill::new(runtime, &state, rules, unsigned, now, Some(Price { rule, least: fee })).obstacle_to(work)
     } else {
         None
     };

@@ -34,6 +34,7 @@ mod checkpoint;
 mod citation;
 mod codec;
 mod context;
+mod dry_run;
 mod due;
 mod events;
 mod execute;
@@ -77,6 +78,7 @@ pub use checkpoint::Checkpoint;
 pub use citation::{Citation, Citing};
 pub use codec::{Malformed, decode, encode};
 pub use context::{BLOCK_WORK, Context, TRANSACTION_WORK};
+pub use dry_run::dry_run;
 pub use due::{DUE_AT_ONCE, FAILED_ACTIONS, FailedAction, Priority};
 pub use events::{HoldState, LedgerEvent};
 pub use execute::{

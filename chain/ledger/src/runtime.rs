@@ -56,6 +56,11 @@ pub trait Runtime {
         0
     }
 
+    /// Returns the work that the body pays for in advance, such as the limit of a contract's call.
+    fn declared_work(&self, _body: &Body) -> u64 {
+        0
+    }
+
     /// Returns for each transaction whether its proof is valid. A result must not depend on the other transactions.
     fn verify_proofs(&self, all: &[&Unsigned]) -> Vec<bool> {
         vec![false; all.len()]

@@ -29,6 +29,12 @@ const MAX_POOL_BYTES: usize = 64 << 20;
 /// Weight of proofs after which the pool waits for the next block. Blocks would only skip the excess, again and again.
 const PROOF_WEIGHT_PER_BLOCK: u32 = BLOCK_PROOF_WEIGHT / 4;
 
+/// Returns the weight of a body's proof. Declared work weighs as much as a proof that takes the same share of a block.
+fn weight_of(body: &wmall_ledger::Body) -> u32 {
+    let work = Modules.declared_work(body) * u64::from(BLOCK_PROOF_WEIGHT) / wmall_ledger::BLOCK_WORK;
+    Modules.proof_weight(body) + work as u32
+}
+
 /// Why the pool rejected a transaction.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Refused {
@@ -335,7 +341,7 @@ impl Pool {
                     is_full = true;
                     break;
                 }
-                let weight = Modules.proof_weight(&entry.transaction.unsigned.body);
+                let weight = weight_of(&entry.transaction.unsigned.body);
                 if weight > 0 && self.proof_weight >= PROOF_WEIGHT_PER_BLOCK {
                     waiting.transactions.insert(waiting.next, entry);
                     waiting.queued = true;

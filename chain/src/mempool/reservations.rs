@@ -44,8 +44,7 @@ pub(crate) fn claims(
         let balance = Reader(state).holding(&account, rule.asset)?.map_or(0, |held| held.balance);
         Ok::<_, StateError>(Claim { account, units, balance })
     };
-    let rule =
-        rule.with_proof(wmall_ledger::Runtime::proof_weight(&wmall_chain_runtime::Modules, &unsigned.body));
+    let rule = rule.with_proof(wmall_chain_runtime::surcharge(&unsigned.body));
     let bytes = encode(transaction).len();
     // A transaction adds at most one state trie leaf per account that it names, plus six for a hold.
     let leaves = wmall_chain_runtime::accounts(unsigned).len() as u64 + 6;

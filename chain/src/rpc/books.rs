@@ -26,6 +26,7 @@ pub(super) fn backlog(ledger: &Ledger) -> Result<BacklogView, StateError> {
     view.failed =
         failed.iter().map(|action| format!("block {}: {}", action.height, explain(action.code))).collect();
     view.late_disputes = late_disputes(&*state, now_ms)? as u64;
+    view.evm = wmall_chain_runtime::evm::problems(Reader(&*state), now_ms)?;
     Ok(view)
 }
 

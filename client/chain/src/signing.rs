@@ -219,8 +219,7 @@ impl ChainClient {
         let unsigned = Unsigned { fee_payer, ..unsigned };
         // The other signers' keys may be unknown, so the fee cannot be simulated.
         let bytes = encode(&unsigned).len() + size_of::<Signed>() * usize::from(signatures);
-        let fees =
-            fees.with_proof(wmall_ledger::Runtime::proof_weight(&wmall_chain_runtime::Modules, &action.body));
+        let fees = fees.with_proof(wmall_chain_runtime::surcharge(&action.body));
         let mut unsigned = Unsigned {
             signatures,
             lane: LANE,

@@ -185,6 +185,20 @@ impl ChainClient {
         query_at(&self.nearest().await?, module, query).await
     }
 
+    /// Like [`Self::query_as`], at a validator that has made the block `height` final.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::query_as`].
+    pub async fn query_from<T: DeserializeOwned>(
+        &self,
+        height: u64,
+        module: &str,
+        query: Value,
+    ) -> Result<T, ChainError> {
+        query_at(&self.network.final_up_to(height).await?, module, query).await
+    }
+
     /// Returns the module parameters in force, as one validator reports them.
     ///
     /// # Errors

@@ -327,6 +327,19 @@ impl From<SendError> for Failure {
     }
 }
 
+impl From<wmall_evm::EvmError> for Failure {
+    fn from(error: wmall_evm::EvmError) -> Self {
+        let exit = match error {
+            wmall_evm::EvmError::Ledger(error) => return (*error).into(),
+            wmall_evm::EvmError::Unreachable(_) => UNREACHABLE,
+            wmall_evm::EvmError::InDoubt { .. } => STILL_RUNNING,
+            _ => FAILED,
+        };
+        let (code, hint) = error.code_and_hint();
+        Self::new(code, error.to_string(), exit).hint(hint)
+    }
+}
+
 impl From<PlanError> for Failure {
     fn from(error: PlanError) -> Self {
         match error {

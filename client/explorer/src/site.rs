@@ -182,9 +182,13 @@ impl Visit<'_> {
         self.status.protocol.as_ref().is_some_and(|protocol| protocol.current >= 3)
     }
 
+    pub(crate) fn has_protocol_4(&self) -> bool {
+        self.status.protocol.as_ref().is_some_and(|protocol| protocol.current >= 4)
+    }
+
     /// Whether the chain has what the phone wallet needs.
     pub(crate) fn has_app(&self) -> bool {
-        self.has_mall() && self.status.protocol.as_ref().is_some_and(|protocol| protocol.current >= 4)
+        self.has_mall() && self.has_protocol_4()
     }
 
     pub(crate) fn has_mall(&self) -> bool {
@@ -210,6 +214,7 @@ impl Visit<'_> {
             Vec::from_iter(home.into_iter().chain(public).map(|(label, path)| (label, path.to_string())));
         pages.extend(self.has_mall().then(|| ("Mall", "/mall".into())));
         pages.extend(self.names.wmall().map(|_| ("WMALL", "/equity".into())));
+        pages.extend(self.has_protocol_4().then(|| ("Contracts", "/contracts".into())));
         pages.extend(
             self.merchants()
                 .next()

@@ -61,6 +61,7 @@ const CAUSES: [codes: string, text: string][] = [
   ["not_attested", t("This provider cannot pay out that much.")],
   ["daily_limit", t("This exceeds what is left of this till's daily limit.")],
   [isTill ? "no_right denied" : "no_right", t("The shop has not given this device the right to do that.")],
+  ["contract_disabled", t("This promotion has been stopped.")],
   ["no_link", t("The shop has not offered you this link yet.")],
   ["not_guardian", t("You are not a guardian of this wallet.")],
   ["wrong_key", t("This key does not open the wallet.")],

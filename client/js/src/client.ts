@@ -1,11 +1,13 @@
 /** The client: the reads of `Reader`, and the calls that send transactions. */
 
 import { x25519 } from "@noble/curves/ed25519.js";
+import { blake3 } from "@noble/hashes/blake3.js";
+import { bytesToHex, utf8ToBytes } from "@noble/hashes/utils.js";
 import type { Bill, Voucher } from "./codes.js";
 import type { SealedAddress } from "./delivery.js";
 import { WmallError } from "./errors.js";
 import { RESULT_CODES, RESULT_NAMES } from "./generated.js";
-import type { Action, MallConversion, MallListing, MallStep, MarketSide } from "./generated.js";
+import type { Action, ContractsCall, MallConversion, MallListing, MallStep, MarketSide } from "./generated.js";
 import { Key, type MemberSecret } from "./keys.js";
 import { Network } from "./network.js";
 import { Reader, type AssetName } from "./reader.js";
@@ -46,6 +48,14 @@ export interface Funding {
   convert: MallConversion[];
   /** The units of POINT that the account must add. */
   rest: bigint;
+}
+
+/** A call of a contract's method. `pay` is all that it can take from the caller. */
+export interface ContractCall {
+  contract: number;
+  method: string;
+  args?: string[];
+  pay?: { asset: AssetName; units: bigint };
 }
 
 const MAX_CONVERSIONS = 8;
@@ -223,9 +233,7 @@ export class Client extends Reader {
     const goods = lines.map(([sku, quantity]) => ({ sku, quantity }));
     const limits = { max_total: maxTotal, min_return_days: minReturnDays };
     const place = { merchant, lines: goods, ...limits, convert, address: address?.digest ?? null, referrer, reference };
-    const done = await this.execute(key, { mall: { place } });
-    const first = done.isRepeat ? await this.tableEntry("payments.references", [key.address, reference]) : null;
-    for (const event of (first ? await this.transaction(first.transaction) : done).events) {
+    for (const event of (await this.executeOnce(key, { mall: { place } })).events) {
       if ("mall" in event) return event.mall.order.order;
     }
     throw new WmallError("not_found", "the receipt names no order");
@@ -244,5 +252,53 @@ export class Client extends Reader {
     { keyword, merchant = key.address }: { keyword?: string; merchant?: string } = {},
   ): Promise<Executed> {
     return this.execute(key, { mall: { bid: { merchant, target: keyword === undefined ? "banner" : { keyword }, product, units } } });
+  }
+
+  /** Like `execute`, but returns the first receipt if the reference was used before. */
+  private async executeOnce(key: Key, action: Action): Promise<Executed> {
+    const done = await this.execute(key, action);
+    for (const event of done.events) {
+      if ("payments" in event && "repeated" in event.payments) return this.transaction(event.payments.repeated.transaction);
+    }
+    return done;
+  }
+
+  /** Deploys a WebAssembly module as a member, and returns the contract's id. Its method `init` gets the arguments. */
+  async deployContract(key: Key, name: string, code: Uint8Array, args: string[] = []): Promise<number> {
+    for (const event of (await this.execute(key, { contracts: { deploy: { name, code, arguments: args } } })).events) {
+      if ("contracts" in event && "deployed" in event.contracts) return event.contracts.deployed.contract;
+    }
+    throw new WmallError("not_found", "the receipt names no contract");
+  }
+
+  private async encodeCall({ contract, method, args = [], pay }: ContractCall): Promise<ContractsCall> {
+    return { contract, method, arguments: args, funds: pay ? { asset: await this.assetId(pay.asset), units: pay.units } : null };
+  }
+
+  /** Runs a method without any effect, and returns its output and a limit for sending it. The result has no proof. */
+  async queryContract(call: ContractCall, caller?: string): Promise<{ output: string; limit: bigint }> {
+    const response = await this.query("contracts", { try: { call: await this.encodeCall(call), caller, at_ms: this.now() } });
+    const { code, reason, output, limit } = response as { code: number; reason: string; output: string; limit: number };
+    if (code !== 0) throw Object.assign(failure(code), { message: reason });
+    return { output, limit: BigInt(limit) };
+  }
+
+  /** Calls a method, and returns its proven output. With a reference, a retry returns the first one. */
+  async callContract(key: Key, call: ContractCall, { reference = "", limit = 0n } = {}): Promise<Executed & { output: string }> {
+    // A retry does not run the contract, so it needs no work.
+    if (reference && (await this.query("payments", { reference: { sender: key.address, reference } }))) limit = 0n;
+    else limit ||= (await this.queryContract(call, key.address)).limit;
+    const done = await this.executeOnce(key, { contracts: { call: { call: await this.encodeCall(call), limit, reference } } });
+    for (const event of done.events) {
+      if ("contracts" in event && "returned" in event.contracts) return { ...done, output: event.contracts.returned.output };
+    }
+    throw new WmallError("not_found", "the receipt has no output");
+  }
+
+  /** Returns the proven value of a contract's key. Only an auditor's token can prove that it is absent. */
+  async contractValue(contract: number, key: string): Promise<string | null> {
+    const position = BigInt(`0x${contract.toString(16)}${bytesToHex(blake3(utf8ToBytes(key)).subarray(20))}`);
+    const slot = await this.tableEntry("contracts.slots", position);
+    return slot?.key === key ? slot.value : null;
   }
 }

@@ -77,6 +77,19 @@ export type ChannelsEvent =
   | { refunded: ChannelsTransfer };
 export type ChannelsPeer = { chain: Uint8Array; epoch: bigint; validators: Array<Uint8Array>; asset: number; is_voucher: boolean; locked: bigint };
 export type ChannelsLink = { peer: Uint8Array; own: Uint8Array; trusted: Uint8Array; bound: number | null; is_paused: boolean };
+export type ContractsFunds = { asset: number; units: bigint };
+export type ContractsCall = { contract: number; method: string; arguments: Array<string>; funds: ContractsFunds | null };
+export type ContractsAct =
+  | { deploy: { name: string; code: Uint8Array; arguments: Array<string> } }
+  | { call: { call: ContractsCall; limit: bigint; reference: string } }
+  | { set_enabled: { contract: number; is_enabled: boolean } }
+  | { set_approved: { contract: number; is_approved: boolean } };
+export type ContractsEvent =
+  | { deployed: { contract: number } }
+  | { emitted: { contract: number; owner: string; topic: string; text: string } }
+  | { returned: { output: string; work: bigint } };
+export type ContractsContract = { id: number; name: string; owner: string; code: Uint8Array; methods: Array<string>; load_work: bigint; is_enabled: boolean; is_script: boolean; is_approved: boolean };
+export type ContractsSlot = { key: string; value: string };
 export type CouncilReady = { key: Uint8Array; epoch: bigint; address: string; signature: Uint8Array };
 export type CouncilSupport = { key: Uint8Array; newest: number; signature: Uint8Array };
 export type CouncilAct =
@@ -128,6 +141,34 @@ export type EquityAllocation =
   | "team"
   | "validators";
 export type EquityGrant = { allocation: EquityAllocation; beneficiary: string; released: bigint };
+export type EvmToken = { evm_chain: bigint; address: Uint8Array; deployment: Uint8Array };
+export type EvmSignatory = { account: string; address: Uint8Array };
+export type EvmMandate = { number: bigint; signers: Array<EvmSignatory>; daily_limit: bigint; minimum: bigint };
+export type EvmAttestation =
+  | { approve: { transfer: string; signature: Uint8Array } }
+  | { minted: { transfer: string } }
+  | { expired: { transfer: string; block: bigint; time_s: bigint } }
+  | { burnt: { number: bigint; to: string; units: bigint } }
+  | { endorse: { signature: Uint8Array } }
+  | { installed: { token: EvmToken; mandate: EvmMandate } }
+  | { resume: { pause: bigint; signature: Uint8Array } };
+export type EvmAct =
+  | { appoint: { token: EvmToken; mandate: EvmMandate } }
+  | { halt: { is_halted: boolean } }
+  | { send: { to: Uint8Array; units: bigint; timeout_s: number; reference: string } }
+  | { attest: Array<EvmAttestation> }
+  | "pause"
+  | { report: { is_healthy: boolean } }
+  | { open_vault: { evm_chain: bigint; address: Uint8Array } }
+  | { cover: { units: bigint } };
+export type EvmBridge = { ledger: Uint8Array; token: EvmToken; mandate: EvmMandate | null; next: EvmMandate | null; appointed_ms: bigint; paused_by: string | null; pauses: bigint; is_halted: boolean; transfers: bigint; next_burn: bigint; pending: bigint; minted: bigint; released: bigint; day: bigint; sent_today: bigint; released_today: bigint };
+export type EvmProgress =
+  | "open"
+  | "minted"
+  | "refunded";
+export type EvmOutbound = { id: string; number: bigint; to: Uint8Array; units: bigint; sent_ms: bigint; deadline_s: bigint; progress: EvmProgress };
+export type EvmBurn = { to: string; units: bigint; released: bigint };
+export type EvmVault = { gateway: string; member: number; evm_chain: bigint; address: Uint8Array; first_payout: bigint };
 export type ExchangeFeeMode =
   | "settled"
   | "spread";
@@ -165,9 +206,12 @@ export type GovAct =
   | { propose: GovMotion }
   | { vote: { proposal: bigint; approves: boolean } }
   | { answer: { roll_call: bigint; connected: Array<Uint8Array> } }
-  | { cancel: { proposal: bigint } };
+  | { cancel: { proposal: bigint } }
+  | { propose_poll: { motion: GovMotion; script: number; options: Array<string> } }
+  | { cast: { proposal: bigint; ballot: string } };
 export type GovEvent =
   | { proposed: { proposal: bigint } };
+export type GovPoll = { script: number; options: Array<string>; ballots: number; turnout: bigint; winner: number | null };
 export type GovStage =
   | "voting"
   | "rejected"
@@ -360,6 +404,7 @@ export type ReserveAct =
   | { liquidate: { merchant: string } }
   | { write_off: { merchant: string; units: bigint; reference: string } };
 export type ReserveGateway = { account: string; id: number; attested: bigint; pending: bigint; day: bigint; today: bigint };
+export type ReserveWithdrawal = { id: bigint; holder: string; units: bigint; fee: bigint; reference: string; until_ms: bigint };
 export type ReserveListing = { merchant: string; asset: number; ceiling: bigint; haircut_bps: number; points: bigint; minted: bigint };
 export type RewardsBudget = { trade: bigint; storage: bigint };
 export type RewardsAttestors = { accounts: Array<string>; threshold: number };
@@ -433,7 +478,9 @@ export type Action =
   | { credentials: CredentialsAct }
   | { shielded: ShieldedAct }
   | { recovery: RecoveryAct }
-  | { bills: BillsAct };
+  | { bills: BillsAct }
+  | { contracts: ContractsAct }
+  | { evm: EvmAct };
 export type DecodedEvent =
   | { ledger: LedgerEvent }
   | { assets: AssetsAssetCreated }
@@ -449,7 +496,8 @@ export type DecodedEvent =
   | { mall: MallEvent }
   | { channels: ChannelsEvent }
   | { credentials: CredentialsEvent }
-  | { bills: BillsEvent };
+  | { bills: BillsEvent }
+  | { contracts: ContractsEvent };
 
 export interface Types {
   Body: Body;
@@ -494,6 +542,12 @@ export interface Types {
   ChannelsEvent: ChannelsEvent;
   ChannelsPeer: ChannelsPeer;
   ChannelsLink: ChannelsLink;
+  ContractsFunds: ContractsFunds;
+  ContractsCall: ContractsCall;
+  ContractsAct: ContractsAct;
+  ContractsEvent: ContractsEvent;
+  ContractsContract: ContractsContract;
+  ContractsSlot: ContractsSlot;
   CouncilReady: CouncilReady;
   CouncilSupport: CouncilSupport;
   CouncilAct: CouncilAct;
@@ -515,6 +569,16 @@ export interface Types {
   EquityAct: EquityAct;
   EquityAllocation: EquityAllocation;
   EquityGrant: EquityGrant;
+  EvmToken: EvmToken;
+  EvmSignatory: EvmSignatory;
+  EvmMandate: EvmMandate;
+  EvmAttestation: EvmAttestation;
+  EvmAct: EvmAct;
+  EvmBridge: EvmBridge;
+  EvmProgress: EvmProgress;
+  EvmOutbound: EvmOutbound;
+  EvmBurn: EvmBurn;
+  EvmVault: EvmVault;
   ExchangeFeeMode: ExchangeFeeMode;
   ExchangeAct: ExchangeAct;
   ExchangePosted: ExchangePosted;
@@ -531,6 +595,7 @@ export interface Types {
   GovMotion: GovMotion;
   GovAct: GovAct;
   GovEvent: GovEvent;
+  GovPoll: GovPoll;
   GovStage: GovStage;
   GovSeatVote: GovSeatVote;
   GovProposal: GovProposal;
@@ -597,6 +662,7 @@ export interface Types {
   RecoveryAct: RecoveryAct;
   ReserveAct: ReserveAct;
   ReserveGateway: ReserveGateway;
+  ReserveWithdrawal: ReserveWithdrawal;
   ReserveListing: ReserveListing;
   RewardsBudget: RewardsBudget;
   RewardsAttestors: RewardsAttestors;
@@ -640,11 +706,18 @@ export interface Tables {
   "channels.claimed": [[Uint8Array, bigint], null];
   "channels.links": [Uint8Array, ChannelsLink];
   "channels.bound-outbox": [bigint, [ChannelsTransfer, number]];
+  "contracts.contracts": [bigint, ContractsContract];
+  "contracts.code": [Uint8Array, Uint8Array];
+  "contracts.slots": [bigint, ContractsSlot];
   "credentials.issuers": [string, CredentialsIssuer];
   "credentials.holders": [bigint, CredentialsHolder];
   "credentials.purposes": [CredentialsPurposeId, CredentialsPurpose];
   "equity.income": [null, EquityIncome];
   "equity.grants": [null, Array<EquityGrant>];
+  "evm.bridge": [null, EvmBridge];
+  "evm.transfers": [string, EvmOutbound];
+  "evm.burns": [bigint, EvmBurn];
+  "evm.vaults": [bigint, EvmVault];
   "exchange.rates": [string, ExchangeRate];
   "gov.candidates": [null, Array<GovCandidate>];
   "gov.nodes": [Uint8Array, GovNodeOwner];
@@ -653,6 +726,7 @@ export interface Tables {
   "gov.ranking": [null, Array<string>];
   "gov.locks": [string, GovLock];
   "gov.voters": [string, GovVoter];
+  "gov.polls": [bigint, GovPoll];
   "gov.proposals": [bigint, GovProposal];
   "gov.failures": [bigint, number];
   "gov.roll-call": [null, GovRollCall];
@@ -678,6 +752,9 @@ export interface Tables {
   "private.collections": [string, PrivateCollection];
   "private.records": [bigint, PrivatePrivateRecord];
   "reserve.gateways": [bigint, ReserveGateway];
+  "reserve.withdrawals": [bigint, ReserveWithdrawal];
+  "reserve.payouts": [bigint, ReserveWithdrawal];
+  "reserve.payout-counts": [number, bigint];
   "reserve.basket": [bigint, ReserveListing];
   "rewards.budget": [null, RewardsBudget];
   "rewards.open-period": [null, RewardsPeriod];
@@ -792,6 +869,21 @@ export const LAYOUTS: Record<string, Layout> = {
     }],
     "ChannelsPeer": ["struct", {"chain": ["fixed", 32], "epoch": "u64", "validators": ["list", ["fixed", 32]], "asset": "u32", "is_voucher": "bool", "locked": "u64"}],
     "ChannelsLink": ["struct", {"peer": ["fixed", 32], "own": ["fixed", 32], "trusted": ["fixed", 32], "bound": ["option", "u32"], "is_paused": "bool"}],
+    "ContractsFunds": ["struct", {"asset": "u32", "units": "u64"}],
+    "ContractsCall": ["struct", {"contract": "u32", "method": "string", "arguments": ["list", "string"], "funds": ["option", "ContractsFunds"]}],
+    "ContractsAct": ["enum", {
+        "deploy": ["struct", {"name": "string", "code": "bytes", "arguments": ["list", "string"]}],
+        "call": ["struct", {"call": "ContractsCall", "limit": "u64", "reference": "string"}],
+        "set_enabled": ["struct", {"contract": "u32", "is_enabled": "bool"}],
+        "set_approved": ["struct", {"contract": "u32", "is_approved": "bool"}],
+    }],
+    "ContractsEvent": ["enum", {
+        "deployed": ["struct", {"contract": "u32"}],
+        "emitted": ["struct", {"contract": "u32", "owner": "account", "topic": "string", "text": "string"}],
+        "returned": ["struct", {"output": "string", "work": "u64"}],
+    }],
+    "ContractsContract": ["struct", {"id": "u32", "name": "string", "owner": "account", "code": ["fixed", 32], "methods": ["list", "string"], "load_work": "u64", "is_enabled": "bool", "is_script": "bool", "is_approved": "bool"}],
+    "ContractsSlot": ["struct", {"key": "string", "value": "string"}],
     "CouncilReady": ["struct", {"key": ["fixed", 32], "epoch": "u64", "address": "string", "signature": ["fixed", 64]}],
     "CouncilSupport": ["struct", {"key": ["fixed", 32], "newest": "u16", "signature": ["fixed", 64]}],
     "CouncilAct": ["enum", {
@@ -849,6 +941,37 @@ export const LAYOUTS: Record<string, Layout> = {
         "validators": "unit",
     }],
     "EquityGrant": ["struct", {"allocation": "EquityAllocation", "beneficiary": "account", "released": "u64"}],
+    "EvmToken": ["struct", {"evm_chain": "u64", "address": ["fixed", 20], "deployment": ["fixed", 32]}],
+    "EvmSignatory": ["struct", {"account": "account", "address": ["fixed", 20]}],
+    "EvmMandate": ["struct", {"number": "u64", "signers": ["list", "EvmSignatory"], "daily_limit": "u64", "minimum": "u64"}],
+    "EvmAttestation": ["enum", {
+        "approve": ["struct", {"transfer": "id", "signature": "bytes"}],
+        "minted": ["struct", {"transfer": "id"}],
+        "expired": ["struct", {"transfer": "id", "block": "u64", "time_s": "u64"}],
+        "burnt": ["struct", {"number": "u64", "to": "account", "units": "u64"}],
+        "endorse": ["struct", {"signature": "bytes"}],
+        "installed": ["struct", {"token": "EvmToken", "mandate": "EvmMandate"}],
+        "resume": ["struct", {"pause": "u64", "signature": "bytes"}],
+    }],
+    "EvmAct": ["enum", {
+        "appoint": ["struct", {"token": "EvmToken", "mandate": "EvmMandate"}],
+        "halt": ["struct", {"is_halted": "bool"}],
+        "send": ["struct", {"to": ["fixed", 20], "units": "u64", "timeout_s": "u32", "reference": "string"}],
+        "attest": ["list", "EvmAttestation"],
+        "pause": "unit",
+        "report": ["struct", {"is_healthy": "bool"}],
+        "open_vault": ["struct", {"evm_chain": "u64", "address": ["fixed", 20]}],
+        "cover": ["struct", {"units": "u64"}],
+    }],
+    "EvmBridge": ["struct", {"ledger": ["fixed", 32], "token": "EvmToken", "mandate": ["option", "EvmMandate"], "next": ["option", "EvmMandate"], "appointed_ms": "u64", "paused_by": ["option", "account"], "pauses": "u64", "is_halted": "bool", "transfers": "u64", "next_burn": "u64", "pending": "u64", "minted": "u64", "released": "u64", "day": "u64", "sent_today": "u64", "released_today": "u64"}],
+    "EvmProgress": ["enum", {
+        "open": "unit",
+        "minted": "unit",
+        "refunded": "unit",
+    }],
+    "EvmOutbound": ["struct", {"id": "id", "number": "u64", "to": ["fixed", 20], "units": "u64", "sent_ms": "u64", "deadline_s": "u64", "progress": "EvmProgress"}],
+    "EvmBurn": ["struct", {"to": "account", "units": "u64", "released": "u64"}],
+    "EvmVault": ["struct", {"gateway": "account", "member": "u32", "evm_chain": "u64", "address": ["fixed", 20], "first_payout": "u64"}],
     "ExchangeFeeMode": ["enum", {
         "settled": "unit",
         "spread": "unit",
@@ -891,10 +1014,13 @@ export const LAYOUTS: Record<string, Layout> = {
         "vote": ["struct", {"proposal": "u64", "approves": "bool"}],
         "answer": ["struct", {"roll_call": "u64", "connected": ["list", ["fixed", 32]]}],
         "cancel": ["struct", {"proposal": "u64"}],
+        "propose_poll": ["struct", {"motion": "GovMotion", "script": "u32", "options": ["list", "string"]}],
+        "cast": ["struct", {"proposal": "u64", "ballot": "string"}],
     }],
     "GovEvent": ["enum", {
         "proposed": ["struct", {"proposal": "u64"}],
     }],
+    "GovPoll": ["struct", {"script": "u32", "options": ["list", "string"], "ballots": "u32", "turnout": "u64", "winner": ["option", "u8"]}],
     "GovStage": ["enum", {
         "voting": "unit",
         "rejected": "unit",
@@ -1112,6 +1238,7 @@ export const LAYOUTS: Record<string, Layout> = {
         "write_off": ["struct", {"merchant": "account", "units": "u64", "reference": "string"}],
     }],
     "ReserveGateway": ["struct", {"account": "account", "id": "u32", "attested": "u64", "pending": "u64", "day": "u64", "today": "u64"}],
+    "ReserveWithdrawal": ["struct", {"id": "u64", "holder": "account", "units": "u64", "fee": "u64", "reference": "string", "until_ms": "u64"}],
     "ReserveListing": ["struct", {"merchant": "account", "asset": "u32", "ceiling": "u64", "haircut_bps": "u16", "points": "u64", "minted": "u64"}],
     "RewardsBudget": ["struct", {"trade": "u64", "storage": "u64"}],
     "RewardsAttestors": ["struct", {"accounts": ["list", "account"], "threshold": "u8"}],
@@ -1195,6 +1322,8 @@ export const MODULES: Record<string, [number, Layout, Layout]> = {
     "shielded": [21, "ShieldedAct", "unit"],
     "recovery": [22, "RecoveryAct", "unit"],
     "bills": [23, "BillsAct", "BillsEvent"],
+    "contracts": [24, "ContractsAct", "ContractsEvent"],
+    "evm": [25, "EvmAct", "unit"],
 };
 
 /** The module and name of each table, and the layouts of its keys and values. */
@@ -1215,11 +1344,18 @@ export const TABLES: Record<keyof Tables, [number, string, Layout, Layout]> = {
     "channels.claimed": [18, "claimed", ["tuple", [["fixed", 32], "u64"]], "unit"],
     "channels.links": [18, "links", ["fixed", 32], "ChannelsLink"],
     "channels.bound-outbox": [18, "bound-outbox", "position", ["tuple", ["ChannelsTransfer", "u32"]]],
+    "contracts.contracts": [24, "contracts", "position", "ContractsContract"],
+    "contracts.code": [24, "code", ["fixed", 32], "bytes"],
+    "contracts.slots": [24, "slots", "position", "ContractsSlot"],
     "credentials.issuers": [20, "issuers", "account", "CredentialsIssuer"],
     "credentials.holders": [20, "holders", "position", "CredentialsHolder"],
     "credentials.purposes": [20, "purposes", "CredentialsPurposeId", "CredentialsPurpose"],
     "equity.income": [13, "income", "unit", "EquityIncome"],
     "equity.grants": [13, "grants", "unit", ["list", "EquityGrant"]],
+    "evm.bridge": [25, "bridge", "unit", "EvmBridge"],
+    "evm.transfers": [25, "transfers", "id", "EvmOutbound"],
+    "evm.burns": [25, "burns", "u64", "EvmBurn"],
+    "evm.vaults": [25, "vaults", "position", "EvmVault"],
     "exchange.rates": [11, "rates", "account", "ExchangeRate"],
     "gov.candidates": [16, "candidates", "unit", ["list", "GovCandidate"]],
     "gov.nodes": [16, "nodes", ["fixed", 32], "GovNodeOwner"],
@@ -1228,6 +1364,7 @@ export const TABLES: Record<keyof Tables, [number, string, Layout, Layout]> = {
     "gov.ranking": [16, "ranking", "unit", ["list", "account"]],
     "gov.locks": [16, "locks", "account", "GovLock"],
     "gov.voters": [16, "voters", "account", "GovVoter"],
+    "gov.polls": [16, "polls", "position", "GovPoll"],
     "gov.proposals": [16, "proposals", "position", "GovProposal"],
     "gov.failures": [16, "failures", "position", "u16"],
     "gov.roll-call": [16, "roll-call", "unit", "GovRollCall"],
@@ -1253,6 +1390,9 @@ export const TABLES: Record<keyof Tables, [number, string, Layout, Layout]> = {
     "private.collections": [19, "collections", "string", "PrivateCollection"],
     "private.records": [19, "records", "position", "PrivatePrivateRecord"],
     "reserve.gateways": [10, "gateways", "position", "ReserveGateway"],
+    "reserve.withdrawals": [10, "withdrawals", "position", "ReserveWithdrawal"],
+    "reserve.payouts": [10, "payouts", "position", "ReserveWithdrawal"],
+    "reserve.payout-counts": [10, "payout-counts", "u32", "u64"],
     "reserve.basket": [10, "basket", "position", "ReserveListing"],
     "rewards.budget": [14, "budget", "unit", "RewardsBudget"],
     "rewards.open-period": [14, "open-period", "unit", "RewardsPeriod"],
@@ -1380,6 +1520,8 @@ export const RESULT_CODES: Partial<Record<number, [string, string]>> = {
     1612: ["no_effect", "only the seats vote on a protocol matter, with the member's or the validator's key"],
     1613: ["no_effect", "the seats have cancelled the proposal"],
     1614: ["no_effect", "the proposal has not passed, or is no longer waiting for its execution"],
+    1615: ["no_effect", "a proposal with a script takes a ballot, and any other takes yes or no"],
+    1616: ["no_effect", "a script counts at most 1,024 ballots"],
     1700: ["no_effect", "the merchant has not opened a shop"],
     1701: ["no_effect", "the shop is closed, or its stake is too low"],
     1702: ["no_effect", "the shop does not sell this product or variant"],
@@ -1423,6 +1565,22 @@ export const RESULT_CODES: Partial<Record<number, [string, string]>> = {
     2201: ["no_effect", "nobody has asked to replace this account's key"],
     2300: ["no_effect", "another account has paid this bill"],
     2301: ["no_effect", "the bill has expired"],
+    2400: ["no_effect", "there is no such contract"],
+    2401: ["no_effect", "the code is not a valid contract"],
+    2402: ["no_effect", "the contract has no such method"],
+    2403: ["no_effect", "the council has disabled the contract, or suspended its owner"],
+    2404: ["no_effect", "the contract rejected the call"],
+    2405: ["no_effect", "the contract trapped, exceeded its stack or memory, or sent the host an invalid request"],
+    2406: ["no_effect", "the contract needs more work than the call's limit"],
+    2407: ["no_effect", "the method does not take the attached asset"],
+    2408: ["no_effect", "a voting script needs the methods `ballot` and `tally`, and must not access the ledger"],
+    2409: ["no_effect", "the seats have not approved this voting script"],
+    2500: ["no_effect", "the chain has no bridge to an EVM chain, or its first committee has not confirmed it"],
+    2501: ["no_effect", "the bridge is paused"],
+    2502: ["no_effect", "the account is not on the bridge's committee"],
+    2503: ["no_effect", "the amount is below the bridge's minimum, or above the rest of its daily limit"],
+    2504: ["no_effect", "a committee has 4 to 21 distinct signers, and each keeps or changes its account and EVM address together"],
+    2505: ["no_effect", "the gateway already has a vault"],
 };
 
 /** The name and the hint of each result code. */
@@ -1534,6 +1692,8 @@ export const RESULT_NAMES: Partial<Record<number, [string, string]>> = {
     1612: ["no_seat", "sign with the key of a member that has a seat"],
     1613: ["proposal_cancelled", "propose it again"],
     1614: ["not_cancellable", "`wmall gov proposals` shows its stage"],
+    1615: ["wrong_ballot", "use `wmall gov ballot` with a script, and `wmall gov vote` without"],
+    1616: ["too_many_ballots", "propose it again with the built-in vote"],
     1700: ["no_shop", "the merchant runs `wmall mall open`"],
     1701: ["shop_closed", "the merchant can run `wmall mall open`"],
     1702: ["not_for_sale", "`wmall mall product` lists a product's SKUs; a merchant adds them with `wmall mall open` and `import`"],
@@ -1577,4 +1737,20 @@ export const RESULT_NAMES: Partial<Record<number, [string, string]>> = {
     2201: ["no_key_request", "`wmall chain recovery show` lists the requests"],
     2300: ["bill_paid", "ask the cashier whether the bill is yours"],
     2301: ["bill_expired", "ask the cashier for a new code"],
+    2400: ["unknown_contract", "`wmall contract ls` lists the contracts"],
+    2401: ["invalid_code", "build it as `wmall contract new` does; docs/design/contracts.md lists the rules"],
+    2402: ["unknown_method", "`wmall contract show` lists its methods"],
+    2403: ["contract_disabled", "ask the council for the reason"],
+    2404: ["contract_rejected", "check the arguments and the funds, or ask the contract's owner"],
+    2405: ["contract_trapped", "reproduce it with `wmall contract test`, or tell the contract's owner"],
+    2406: ["over_limit", "raise the limit, up to 2,000,000, or check the contract for an endless loop"],
+    2407: ["unwanted_funds", "call it without funds, or with the asset that it expects"],
+    2408: ["not_script", "start from `wmall contract new --example ranked-choice`"],
+    2409: ["script_not_approved", "propose the decision of `wmall contract approve`, or use the built-in vote"],
+    2500: ["no_evm_bridge", "`wmall evm status` shows the state; docs/guides/evm.md has the steps"],
+    2501: ["evm_paused", "wait until `wmall evm status` shows it as open"],
+    2502: ["not_evm_signer", "`wmall evm status` lists the signers"],
+    2503: ["evm_limit", "change the amount, or wait for the next UTC day"],
+    2504: ["weak_committee", "`wmall evm signer init` creates both keys of a signer"],
+    2505: ["has_vault", "have the council admit a new gateway account for another vault"],
 };

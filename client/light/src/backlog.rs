@@ -1,4 +1,4 @@
-//! Health findings about the ledger's scheduled actions and disputes.
+//! Health findings about the ledger's scheduled actions, disputes and EVM bridge.
 
 use wmall_chain_base::BacklogView;
 use wmall_proto::health::{Finding, Severity};
@@ -6,9 +6,9 @@ use wmall_proto::health::{Finding, Severity};
 const MAX_LAG_MS: u64 = 60_000;
 
 /// The codes of the findings. All are warnings.
-pub const BACKLOG_CODES: [&str; 3] = ["SCHEDULE_LAGS", "ACTION_FAILED", "DISPUTES_UNDECIDED"];
+pub const BACKLOG_CODES: [&str; 4] = ["SCHEDULE_LAGS", "ACTION_FAILED", "DISPUTES_UNDECIDED", "EVM_DEGRADED"];
 
-pub(crate) fn findings(BacklogView { lag_ms, failed, late_disputes, .. }: &BacklogView) -> Vec<Finding> {
+pub(crate) fn findings(BacklogView { lag_ms, failed, late_disputes, evm, .. }: &BacklogView) -> Vec<Finding> {
     let checks = [
         (
             (*lag_ms > MAX_LAG_MS).then(|| format!("scheduled actions run {} s late", lag_ms / 1000)),
@@ -25,6 +25,10 @@ pub(crate) fn findings(BacklogView { lag_ms, failed, late_disputes, .. }: &Backl
                 format!("{late_disputes} dispute(s) have used over half of their time for a ruling")
             }),
             "ask an arbiter to rule; see `wmall settlement disputes` and `wmall order ls --disputed`",
+        ),
+        (
+            (!evm.is_empty()).then(|| evm.join("; ")),
+            "see `wmall evm status`, and the /healthz of the signer or gateway",
         ),
     ];
     let finding = |(code, (what, advice)): (_, (Option<String>, _))| {
@@ -45,6 +49,7 @@ mod tests {
         view.lag_ms += 1;
         view.failed.push("block 7: insufficient balance".into());
         view.late_disputes = 1;
+        view.evm.push("the bridge is halted".into());
         assert_eq!(Vec::from_iter(findings(&view).iter().map(|found| found.code)), BACKLOG_CODES);
     }
 }

@@ -201,7 +201,7 @@ impl Page<'_> {
 
     fn label(&self, key: &str) -> String {
         let words = key.split('_').map(|word| match word {
-            "point" | "wmall" | "csv" | "json" | "cid" | "sku" => word.to_uppercase(),
+            "point" | "wmall" | "evm" | "csv" | "json" | "cid" | "sku" => word.to_uppercase(),
             word => word.into(),
         });
         let text = Vec::from_iter(words).join(" ");

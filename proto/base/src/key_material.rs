@@ -7,10 +7,11 @@ use std::path::Path;
 /// No key file is larger.
 const MAX_BYTES: u64 = 128 << 10;
 /// The start of the first line of each kind of key file.
-const HEADS: [&str; 6] = [
+const HEADS: [&str; 7] = [
     "wmall ed25519 secret key ",
     "wmall member secret 1",
     "wmall address secret 1",
+    "wmall evm secret key 1",
     "wmall keyring 1",
     "wmall credential 1",
     "AGE-SECRET-KEY-1",

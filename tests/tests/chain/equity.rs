@@ -1,17 +1,10 @@
 //! Trades WMALL through the CLI, and pays dividends and the rewards of a real data node.
 
+use wmall_tests::anvil::Running;
+
 use super::assets::{User, assert_says, enact};
 use super::points::{up_in_production, words};
 use super::*;
-
-/// A process that is killed on drop.
-struct Running(std::process::Child);
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        let _ = self.0.kill().and_then(|()| self.0.wait());
-    }
-}
 
 #[test]
 #[ignore = "test-all: waits for three periods of rewards"]

@@ -131,8 +131,10 @@ fn both_packages_work_for_a_holder_with_a_rotated_key_and_for_a_till() {
     alice.sends(cluster, &["chain", "key", "rotate", "-O", &key]);
     let token = cluster.signer_config(&["--key", &key]).replace("client.toml", "rpc.token");
     let authority = cluster.path("net/rpc/rpc.pem");
+    let party = cluster.path("net/parties/merchant-1");
     let printed = installed.shell(&format!(
         r#"export WMALL_KEY={key} WMALL_TOKEN=$(cat {token}) WMALL_CA={authority}
+export SHOP_KEY={party}/account.key SHOP_TOKEN=$(cat {party}/rpc.token) STAMP_CARD=$REPOSITORY/client/contracts/build/stamp-card.wasm
 cp "$REPOSITORY"/tests/sdk/holder.* . && python holder.py && NODE_EXTRA_CA_CERTS=$WMALL_CA node holder.mjs"#
     ));
     assert_eq!(printed, "1 partial\n1 partial\n");

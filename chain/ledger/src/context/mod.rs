@@ -6,6 +6,7 @@
 
 mod funds;
 mod governance;
+mod guests;
 mod holds;
 mod income;
 mod schedule;
@@ -46,6 +47,8 @@ const STEP_WORK: u64 = 512;
 #[derive(Clone, Copy)]
 pub(crate) enum Authority<'a> {
     Transaction(&'a Transaction),
+    /// One account, without the signers of any transaction.
+    Account(AccountId),
     /// A scheduled action has no signers.
     Schedule,
     /// All members have agreed to the genesis.
@@ -65,6 +68,8 @@ pub struct Context<'a, 'b> {
     parameters: &'a [ModuleParameter],
     /// `None` while a call is being served, and in the genesis.
     serve: Option<Serve<'a>>,
+    /// Whether the module that serves the next call may call a third one.
+    may_nest: bool,
     /// The result code of a failed call. The transaction then fails, whatever the caller returns.
     failed_call: Option<u16>,
     /// The module's accounts that it has asked for.
@@ -138,6 +143,7 @@ impl<'a> Call<'a> {
             authority,
             parameters,
             serve,
+            may_nest: false,
             failed_call: None,
             pots: Vec::new(),
             work: Cell::new(0),
@@ -244,6 +250,7 @@ impl Context<'_, '_> {
                             && signed_for(self.state, transaction, account).is_some()
                             && !self.is_suspended(account)
                 }
+                Authority::Account(only) => only == *account,
                 Authority::Schedule => false,
                 Authority::Genesis => true,
             }
@@ -256,7 +263,7 @@ impl Context<'_, '_> {
     }
 
     /// Sends a request to the module `request.module`, which serves it with its own tables and accounts. That module
-    /// cannot call a third one.
+    /// cannot call a third one, except [for a contract](Self::as_pot).
     ///
     /// # Errors
     ///
@@ -266,7 +273,10 @@ impl Context<'_, '_> {
         let serve = self.serve.take().ok_or(Fault::Forbidden as u16)?;
         let caller = std::mem::replace(&mut self.module, request.module);
         let pots = std::mem::take(&mut self.pots);
+        let may_nest = std::mem::take(&mut self.may_nest);
+        self.serve = may_nest.then_some(serve);
         let served = serve(caller, request, self);
+        self.may_nest = may_nest;
         (self.serve, self.module, self.pots) = (Some(serve), caller, pots);
         self.failed_call = self.failed_call.or(served.err());
         served

@@ -27,6 +27,13 @@ pub(crate) fn is_shared(receipt: &Receipt) -> bool {
         .any(|event| matches!(event, LedgerEvent::Scheduled { module, .. } if is_batch(module)))
 }
 
+fn readers_of(event: &Event) -> Vec<AccountId> {
+    match LedgerEvent::of(event) {
+        Some(event) => event.accounts(),
+        None => find(event.module).map(|module| (module.event_readers)(&event.data)).unwrap_or_default(),
+    }
+}
+
 impl Viewer {
     /// Decides on a transaction, or on a scheduled action if `unsigned` is `None`. `receipt` is `None` until it has
     /// executed.
@@ -39,8 +46,7 @@ impl Viewer {
             return Sight::Whole;
         }
         let mut parties = unsigned.map(accounts).unwrap_or_default();
-        parties
-            .extend(receipt.into_iter().flat_map(Receipt::ledger_events).flat_map(|event| event.accounts()));
+        parties.extend(receipt.into_iter().flat_map(|receipt| &receipt.events).flat_map(readers_of));
         match (parties.iter().any(sees), is_batch) {
             (false, _) => Sight::Nothing,
             (true, true) => Sight::OwnPart,
@@ -48,12 +54,9 @@ impl Viewer {
         }
     }
 
-    /// Returns a receipt with only the balance changes of the caller's accounts.
+    /// Returns a receipt with only the balance changes of the caller's accounts, and the events of their contracts.
     pub fn own_part(&self, receipt: &Receipt) -> Receipt {
-        let is_own = |event: &&Event| {
-            LedgerEvent::of(event)
-                .is_some_and(|event| event.accounts().iter().any(|id| self.accounts.contains(id)))
-        };
+        let is_own = |event: &&Event| readers_of(event).iter().any(|id| self.accounts.contains(id));
         Receipt { fee: 0, events: receipt.events.iter().filter(is_own).cloned().collect(), ..*receipt }
     }
 

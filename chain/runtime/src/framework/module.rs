@@ -83,6 +83,11 @@ pub(crate) trait Module: Sync {
         Ok(0)
     }
 
+    /// See [`wmall_ledger::Runtime::declared_work`].
+    fn declared_work(_payload: &[u8]) -> u64 {
+        0
+    }
+
     /// Whether this is a system transaction; see [`wmall_ledger::Runtime::is_duty`].
     fn is_duty(unsigned: &Unsigned) -> bool {
         Self::HAS_DECISIONS && unsigned.sender == wmall_ledger::council()
@@ -96,6 +101,11 @@ pub(crate) trait Module: Sync {
     /// Returns who besides auditors may read a state key, if it lies in one of the module's other tables.
     fn readers(_: &Key, _: Reader<'_>) -> Result<Vec<Audience>, StateError> {
         Ok(Vec::new())
+    }
+
+    /// Returns the accounts that may see an event, even without the rest of its transaction.
+    fn event_readers(_data: &[u8]) -> Vec<AccountId> {
+        Vec::new()
     }
 
     /// Returns the account for which the module issues an asset.

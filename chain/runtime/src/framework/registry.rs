@@ -4,10 +4,11 @@ use std::sync::LazyLock;
 
 use serde_json::{Value, json};
 use wmall_ledger::{
-    ALLOWANCE, BadGenesis, Body, Context, Exemption, FirstUpgrade, Genesis, Launch, ModuleParameter,
-    RESTRICTED, Reader, Runtime, State, StateError, Transaction, Unsigned, Writes,
+    ALLOWANCE, AccountId, BadGenesis, Body, Context, Exemption, FirstUpgrade, Genesis, Launch,
+    ModuleParameter, RESTRICTED, Reader, Receipt, Runtime, State, StateError, Transaction, Unsigned, Writes,
 };
 use wmall_proofs::{Binding, ProofError};
+use wmall_rbft::Time;
 
 use super::audience::Audience;
 use super::erased::AnyModule;
@@ -41,6 +42,18 @@ fn dispatch(
             context.attach_details(json!(details).to_string().into(), details.render(&mut |_| None));
         }
         code
+    })
+}
+
+/// Runs an action for a query; see [`wmall_ledger::dry_run`].
+pub(crate) fn dry_run(
+    state: Reader<'_>,
+    sender: AccountId,
+    time: Time,
+    body: &Body,
+) -> Result<(Receipt, Option<String>), StateError> {
+    wmall_ledger::dry_run(&Modules, state.0, body.module, sender, time, |context| {
+        dispatch(body.module, context, |module, context| (module.run)(&body.payload, context))
     })
 }
 
@@ -108,6 +121,12 @@ impl Runtime for Modules {
         let claim =
             find(body.module).ok().and_then(|module| (module.claim)(&body.payload, &[0; 32], [0; 32]));
         claim.map_or(0, |claim| claim.weight())
+    }
+
+    fn declared_work(&self, body: &Body) -> u64 {
+        find(body.module)
+            .map_or(0, |module| (module.declared_work)(&body.payload))
+            .min(wmall_ledger::TRANSACTION_WORK)
     }
 
     fn verify_proofs(&self, all: &[&Unsigned]) -> Vec<bool> {

@@ -55,6 +55,11 @@ pub fn outgoing(body: &Body, asset: AssetId) -> u64 {
     action(body).map_or(0, |action| action.outgoing(asset))
 }
 
+/// Returns the cost of a body's proof and declared work, for [`wmall_ledger::FeeRule::with_proof`].
+pub fn surcharge(body: &Body) -> u32 {
+    Modules.proof_weight(body).saturating_add((Modules.declared_work(body) / wmall_ledger::WORK_UNIT) as u32)
+}
+
 /// Returns the name of a body's module and its action as JSON, or `None` if this release cannot decode it.
 pub fn decode_act(body: &Body) -> Option<(&'static str, Value)> {
     let module = find(body.module).ok()?;

@@ -16,6 +16,7 @@ pub(crate) fn all() -> Vec<(AccountId, &'static str)> {
         (pot(CHANNELS_MODULE, "locked"), "the bridges"),
         (pot(CREDENTIALS_MODULE, "budgets"), "the budgets of purposes"),
         (pot(SHIELDED_MODULE, "pool"), "the hidden amounts"),
+        (pot(EVM_MODULE, "locked"), "the EVM bridge"),
         (fee_pot(), "the fees"),
         (held(), "the holds"),
         (assets::scheduled(), "the scheduled transfers"),
@@ -38,4 +39,6 @@ pub fn is_audited(key: &Key) -> bool {
             && !crate::payments::REFERENCES.contains(key)
             && !points::ENTRIES.contains(key)
             && !crate::bills::PAYMENTS.contains(key)
+            && !crate::contracts::SLOTS.contains(key)
+            && !crate::contracts::CODE.contains(key)
 }

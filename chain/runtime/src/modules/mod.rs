@@ -3,6 +3,7 @@
 pub(crate) mod accounts;
 pub mod core;
 pub mod equity;
+pub mod extensions;
 pub mod loyalty;
 pub mod mall;
 mod prelude;
@@ -36,5 +37,7 @@ impl Registry for Modules {
         AnyModule::of::<privacy::shielded::Shielded>(),
         AnyModule::of::<core::recovery::Recovery>(),
         AnyModule::of::<loyalty::bills::Bills>(),
+        AnyModule::of::<extensions::contracts::Contracts>(),
+        AnyModule::of::<extensions::evm::Evm>(),
     ];
 }

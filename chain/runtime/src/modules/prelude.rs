@@ -25,3 +25,5 @@ pub(crate) const CREDENTIALS_MODULE: u16 = 20;
 pub(crate) const SHIELDED_MODULE: u16 = 21;
 pub(crate) const RECOVERY_MODULE: u16 = 22;
 pub(crate) const BILLS_MODULE: u16 = 23;
+pub(crate) const CONTRACTS_MODULE: u16 = 24;
+pub(crate) const EVM_MODULE: u16 = 25;

@@ -55,6 +55,11 @@ const GROUPS: &[Group] = &[
         example: "wmall market buy WMALL --amount 1000 --price 0.25 --key alice.key",
     },
     Group {
+        title: "For contracts and EVM chains",
+        commands: &["contract", "evm"],
+        example: "wmall contract new stamps",
+    },
+    Group {
         title: "For privacy",
         commands: &["seal", "channel", "bridge", "private", "credential", "hidden"],
         example: "wmall private put invoices invoice.pdf --key shop.key",

@@ -26,6 +26,8 @@ use crate::cmd::cluster::upgrade::UpgradeCommand;
 use crate::cmd::equity::gov::GovCommand;
 use crate::cmd::equity::market::MarketCommand;
 use crate::cmd::equity::shares::EquityCommand;
+use crate::cmd::extensions::contract::ContractCommand;
+use crate::cmd::extensions::evm::EvmCommand;
 use crate::cmd::loyalty::exchange::ExchangeCommand;
 use crate::cmd::loyalty::member::MemberCommand;
 use crate::cmd::loyalty::program::PointsCommand;
@@ -343,6 +345,12 @@ pub(crate) enum Command {
     /// Move an asset between two chains.
     #[command(subcommand)]
     Bridge(BridgeCommand),
+    /// Write, test, deploy and call contracts and voting scripts.
+    #[command(subcommand)]
+    Contract(ContractCommand),
+    /// Move WMALL to an EVM chain and back, and exchange POINT for a stablecoin.
+    #[command(subcommand)]
+    Evm(EvmCommand),
     /// Share encrypted records, with a commitment on the chain.
     #[command(subcommand)]
     Private(PrivateCommand),

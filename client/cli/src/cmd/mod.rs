@@ -6,6 +6,7 @@ pub(crate) mod cluster;
 mod consent;
 mod context;
 pub(crate) mod equity;
+pub(crate) mod extensions;
 mod files;
 pub(crate) mod loyalty;
 pub(crate) mod mall;
@@ -39,7 +40,7 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
     let is_role = matches!(
         command,
         Command::MetadataNode(_) | Command::DataNode(_) | Command::Validator(_) | Command::Gateway(_)
-    );
+    ) || matches!(&command, Command::Evm(command) if command.is_daemon());
     let mut span = Span::none();
     if !is_role {
         let quiet_logs = wmall_runtime::logging::LogConfig {
@@ -110,6 +111,8 @@ async fn dispatch(context: &Context, command: Command) -> Result<(), Failure> {
         Command::Ads(command) => mall::ads::run(context, &context.chain()?, command).await,
         Command::Channel(command) => privacy::channel::run(context, command).await,
         Command::Bridge(command) => privacy::bridge::run(context, &context.chain()?, command).await,
+        Command::Contract(command) => Box::pin(extensions::contract::run(context, command)).await,
+        Command::Evm(command) => Box::pin(extensions::evm::run(context, command)).await,
         Command::Private(command) => privacy::private::run(context, command).await,
         Command::Credential(command) => privacy::credential::run(context, &context.chain()?, command).await,
         Command::Hidden(command) => privacy::hidden::run(context, &context.chain()?, command).await,

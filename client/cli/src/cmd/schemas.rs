@@ -66,6 +66,7 @@ fn document() -> Value {
     of_loyalty(&mut all);
     of_equity_and_mall(&mut all);
     of_privacy(&mut all);
+    of_extensions(&mut all);
     json!({
         "$schema": "https://json-schema.org/draft/2020-12/schema",
         "title": "Output of wmall commands with -o json, version 1",
@@ -225,6 +226,28 @@ fn of_loyalty(all: &mut Outputs) {
     all.add::<exchange::Quote>(&["exchange quote"]);
     all.add::<Vec<statement::Shown>>(&["settlement ls", "settlement disputes"]);
     all.add::<statement::Shown>(&["settlement show", "settlement verify"]);
+}
+
+fn of_extensions(all: &mut Outputs) {
+    use super::extensions::{contract, evm_options, evm_status, scenario};
+    use wmall_chain_runtime::contracts;
+    all.add::<Vec<contracts::Contract>>(&["contract ls"]);
+    all.add::<contract::ShownContract>(&["contract show"]);
+    all.add::<Vec<contracts::Slot>>(&["contract state"]);
+    all.add::<contracts::Trial>(&["contract query"]);
+    all.add::<Vec<scenario::TestedCall>>(&["contract test"]);
+    all.add::<evm_status::EvmStatus>(&["evm status"]);
+    all.add::<evm_status::Crossing>(&["evm show", "evm return", "evm deposit"]);
+    all.add::<wmall_evm::Relayed>(&["evm relay"]);
+    all.add::<evm_options::EvmIdentity>(&[
+        "evm key new",
+        "evm key import",
+        "evm key show",
+        "evm signer init",
+        "evm gateway init",
+    ]);
+    all.add::<wmall_chain_runtime::evm::Vault>(&["evm vault"]);
+    all.add::<Vec<Setting>>(&["evm signer show-config", "evm gateway show-config"]);
 }
 
 fn of_privacy(all: &mut Outputs) {

@@ -4,6 +4,7 @@ pub(crate) mod account;
 pub(crate) mod asset;
 mod block;
 mod chain;
+mod contracts;
 mod council;
 mod equity;
 pub(crate) mod history;
@@ -35,6 +36,9 @@ pub(crate) async fn route(visit: &Visit<'_>, path: &[&str], query: &Params) -> R
         ["assets", name, "holders"] => asset::holders(visit, name, query).boxed(),
         ["members"] => council::members(visit, query).boxed(),
         ["council"] => council::page(visit).boxed(),
+        ["contracts"] => contracts::list(visit, query).boxed(),
+        ["contracts", id] => contracts::page(visit, parsed(id)?, query).boxed(),
+        ["evm"] => equity::evm::page(visit).boxed(),
         ["equity"] => shares::page(visit).boxed(),
         ["market"] => market::page(visit, None).boxed(),
         ["market", name] => market::page(visit, Some(name)).boxed(),

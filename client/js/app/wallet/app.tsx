@@ -6,6 +6,7 @@ import { Router, useSession, type Screens, type Tab } from "../ui.js";
 import { t } from "../words.js";
 import { Receipt } from "./activity.js";
 import { Collect, Pay, Scan } from "./codes.js";
+import { CallContract } from "./contract.js";
 import { Guardians, Recover } from "./guardians.js";
 import { Home } from "./home.js";
 import { Me, Membership, MyCode, Phrase } from "./me.js";
@@ -23,6 +24,7 @@ const SCREENS: Screens = {
   pay: Pay,
   redeem: Pay,
   payment: PaymentScreen,
+  contract: CallContract,
   give: Give,
   convert: Convert,
   withdraw: Withdraw,

@@ -1,12 +1,17 @@
 """The client: the reads of `Reader`, and the calls that send transactions."""
 
+import time
 from collections.abc import Sequence
 from typing import Any
+
+from blake3 import blake3
 
 from .delivery import SealedAddress, address_key
 from .errors import WmallError
 from .generated import (
     Action,
+    ContractsCall,
+    ContractsFunds,
     MallConversion,
     MallListing,
     MallPurchase,
@@ -22,7 +27,7 @@ from .generated import (
 from .keys import Key, MemberSecret
 from .network import Network
 from .reader import Reader
-from .receipts import Executed, encode_action
+from .receipts import Executed, encode_action, failure
 from .sending import execute
 
 
@@ -172,10 +177,7 @@ class Client(Reader):
             "referrer": referrer,
             "reference": reference,
         }
-        done = self.execute(key, {"mall": {"place": purchase}})
-        if done.is_repeat:
-            done = self.transaction(self.table_entry("payments.references", (key.address, reference))["transaction"])
-        events: list[Any] = done.events
+        events = self._first_events(key, {"mall": {"place": purchase}})
         return int(next(event["mall"]["order"]["order"] for event in events if "mall" in event))
 
     def update_order(self, key: Key, order: int, step: MallStep) -> Executed:
@@ -191,3 +193,54 @@ class Client(Reader):
         return self.execute(
             key, {"mall": {"bid": {"merchant": shop, "target": target, "product": product, "units": units}}}
         )
+
+    def _first_events(self, key: Key, action: Action) -> list[Any]:
+        """Executes an action. If its reference was used before, the events are those of the first use."""
+        events: list[Any] = self.execute(key, action).events
+        first = next((event["payments"]["repeated"] for event in events if "payments" in event), None)
+        return self.transaction(first["transaction"]).events if first else events
+
+    def deploy_contract(self, key: Key, name: str, code: bytes, *arguments: str) -> int:
+        """Deploys a WebAssembly module as a member, and returns the contract's id. `init` gets the arguments."""
+        action: Action = {"contracts": {"deploy": {"name": name, "code": code, "arguments": list(arguments)}}}
+        return int(self._first_events(key, action)[0]["contracts"]["deployed"]["contract"])
+
+    def _try(self, call: ContractsCall, caller: str | None) -> Any:
+        trial = self.query("contracts", {"try": {"call": call, "caller": caller, "at_ms": time.time_ns() // 1_000_000}})
+        if trial["code"]:
+            raise failure(trial["code"], cause=trial["reason"])
+        return trial
+
+    def query_contract(self, contract: int, method: str, *arguments: str, caller: str | None = None) -> str:
+        """Runs a method without any effect, and returns its output. It has no proof."""
+        call: ContractsCall = {"contract": contract, "method": method, "arguments": list(arguments), "funds": None}
+        return str(self._try(call, caller)["output"])
+
+    def call_contract(
+        self,
+        key: Key,
+        contract: int,
+        method: str,
+        *arguments: str,
+        pay: tuple[int | str, int] | None = None,
+        limit: int = 0,
+        reference: str = "",
+    ) -> str:
+        """Calls a method, and returns its proven output. With a reference, a retry returns the first one.
+
+        `pay` is an asset and its units, and all that the call can take. Without a `limit`, a trial run sets it.
+        """
+        funds: ContractsFunds | None = {"asset": self._asset_id(pay[0]), "units": pay[1]} if pay else None
+        call: ContractsCall = {"contract": contract, "method": method, "arguments": list(arguments), "funds": funds}
+        # A retry does not run the contract, so it needs no work.
+        is_retry = reference and self.query("payments", {"reference": {"sender": key.address, "reference": reference}})
+        limit = 0 if is_retry else limit or self._try(call, key.address)["limit"]
+        action: Action = {"contracts": {"call": {"call": call, "limit": limit, "reference": reference}}}
+        events = [event["contracts"] for event in self._first_events(key, action) if "contracts" in event]
+        return str(events[-1]["returned"]["output"])
+
+    def contract_value(self, contract: int, key: str) -> str | None:
+        """Returns the proven value of a contract's key. Only an auditor's token can prove that it is absent."""
+        position = contract << 96 | int.from_bytes(blake3(key.encode()).digest()[20:], "big")
+        slot = self.table_entry("contracts.slots", position)
+        return str(slot["value"]) if slot and slot["key"] == key else None

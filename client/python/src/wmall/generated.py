@@ -134,6 +134,35 @@ ChannelsEvent = (
 )
 ChannelsPeer = TypedDict("ChannelsPeer", {"chain": bytes, "epoch": int, "validators": list[bytes], "asset": int, "is_voucher": bool, "locked": int})
 ChannelsLink = TypedDict("ChannelsLink", {"peer": bytes, "own": bytes, "trusted": bytes, "bound": int | None, "is_paused": bool})
+ContractsFunds = TypedDict("ContractsFunds", {"asset": int, "units": int})
+ContractsCall = TypedDict("ContractsCall", {"contract": int, "method": str, "arguments": list[str], "funds": ContractsFunds | None})
+ContractsAct_DeployFields = TypedDict("ContractsAct_DeployFields", {"name": str, "code": bytes, "arguments": list[str]})
+ContractsAct_Deploy = TypedDict("ContractsAct_Deploy", {"deploy": ContractsAct_DeployFields})
+ContractsAct_CallFields = TypedDict("ContractsAct_CallFields", {"call": ContractsCall, "limit": int, "reference": str})
+ContractsAct_Call = TypedDict("ContractsAct_Call", {"call": ContractsAct_CallFields})
+ContractsAct_SetEnabledFields = TypedDict("ContractsAct_SetEnabledFields", {"contract": int, "is_enabled": bool})
+ContractsAct_SetEnabled = TypedDict("ContractsAct_SetEnabled", {"set_enabled": ContractsAct_SetEnabledFields})
+ContractsAct_SetApprovedFields = TypedDict("ContractsAct_SetApprovedFields", {"contract": int, "is_approved": bool})
+ContractsAct_SetApproved = TypedDict("ContractsAct_SetApproved", {"set_approved": ContractsAct_SetApprovedFields})
+ContractsAct = (
+    ContractsAct_Deploy
+    | ContractsAct_Call
+    | ContractsAct_SetEnabled
+    | ContractsAct_SetApproved
+)
+ContractsEvent_DeployedFields = TypedDict("ContractsEvent_DeployedFields", {"contract": int})
+ContractsEvent_Deployed = TypedDict("ContractsEvent_Deployed", {"deployed": ContractsEvent_DeployedFields})
+ContractsEvent_EmittedFields = TypedDict("ContractsEvent_EmittedFields", {"contract": int, "owner": str, "topic": str, "text": str})
+ContractsEvent_Emitted = TypedDict("ContractsEvent_Emitted", {"emitted": ContractsEvent_EmittedFields})
+ContractsEvent_ReturnedFields = TypedDict("ContractsEvent_ReturnedFields", {"output": str, "work": int})
+ContractsEvent_Returned = TypedDict("ContractsEvent_Returned", {"returned": ContractsEvent_ReturnedFields})
+ContractsEvent = (
+    ContractsEvent_Deployed
+    | ContractsEvent_Emitted
+    | ContractsEvent_Returned
+)
+ContractsContract = TypedDict("ContractsContract", {"id": int, "name": str, "owner": str, "code": bytes, "methods": list[str], "load_work": int, "is_enabled": bool, "is_script": bool, "is_approved": bool})
+ContractsSlot = TypedDict("ContractsSlot", {"key": str, "value": str})
 CouncilReady = TypedDict("CouncilReady", {"key": bytes, "epoch": int, "address": str, "signature": bytes})
 CouncilSupport = TypedDict("CouncilSupport", {"key": bytes, "newest": int, "signature": bytes})
 CouncilAct_MembershipFields = TypedDict("CouncilAct_MembershipFields", {"keys": list[bytes], "joining": list[CouncilReady]})
@@ -216,6 +245,62 @@ EquityAllocation = (
     Literal["financing", "community", "research", "business", "foundation", "marketing", "team", "validators"]
 )
 EquityGrant = TypedDict("EquityGrant", {"allocation": EquityAllocation, "beneficiary": str, "released": int})
+EvmToken = TypedDict("EvmToken", {"evm_chain": int, "address": bytes, "deployment": bytes})
+EvmSignatory = TypedDict("EvmSignatory", {"account": str, "address": bytes})
+EvmMandate = TypedDict("EvmMandate", {"number": int, "signers": list[EvmSignatory], "daily_limit": int, "minimum": int})
+EvmAttestation_ApproveFields = TypedDict("EvmAttestation_ApproveFields", {"transfer": str, "signature": bytes})
+EvmAttestation_Approve = TypedDict("EvmAttestation_Approve", {"approve": EvmAttestation_ApproveFields})
+EvmAttestation_MintedFields = TypedDict("EvmAttestation_MintedFields", {"transfer": str})
+EvmAttestation_Minted = TypedDict("EvmAttestation_Minted", {"minted": EvmAttestation_MintedFields})
+EvmAttestation_ExpiredFields = TypedDict("EvmAttestation_ExpiredFields", {"transfer": str, "block": int, "time_s": int})
+EvmAttestation_Expired = TypedDict("EvmAttestation_Expired", {"expired": EvmAttestation_ExpiredFields})
+EvmAttestation_BurntFields = TypedDict("EvmAttestation_BurntFields", {"number": int, "to": str, "units": int})
+EvmAttestation_Burnt = TypedDict("EvmAttestation_Burnt", {"burnt": EvmAttestation_BurntFields})
+EvmAttestation_EndorseFields = TypedDict("EvmAttestation_EndorseFields", {"signature": bytes})
+EvmAttestation_Endorse = TypedDict("EvmAttestation_Endorse", {"endorse": EvmAttestation_EndorseFields})
+EvmAttestation_InstalledFields = TypedDict("EvmAttestation_InstalledFields", {"token": EvmToken, "mandate": EvmMandate})
+EvmAttestation_Installed = TypedDict("EvmAttestation_Installed", {"installed": EvmAttestation_InstalledFields})
+EvmAttestation_ResumeFields = TypedDict("EvmAttestation_ResumeFields", {"pause": int, "signature": bytes})
+EvmAttestation_Resume = TypedDict("EvmAttestation_Resume", {"resume": EvmAttestation_ResumeFields})
+EvmAttestation = (
+    EvmAttestation_Approve
+    | EvmAttestation_Minted
+    | EvmAttestation_Expired
+    | EvmAttestation_Burnt
+    | EvmAttestation_Endorse
+    | EvmAttestation_Installed
+    | EvmAttestation_Resume
+)
+EvmAct_AppointFields = TypedDict("EvmAct_AppointFields", {"token": EvmToken, "mandate": EvmMandate})
+EvmAct_Appoint = TypedDict("EvmAct_Appoint", {"appoint": EvmAct_AppointFields})
+EvmAct_HaltFields = TypedDict("EvmAct_HaltFields", {"is_halted": bool})
+EvmAct_Halt = TypedDict("EvmAct_Halt", {"halt": EvmAct_HaltFields})
+EvmAct_SendFields = TypedDict("EvmAct_SendFields", {"to": bytes, "units": int, "timeout_s": int, "reference": str})
+EvmAct_Send = TypedDict("EvmAct_Send", {"send": EvmAct_SendFields})
+EvmAct_Attest = TypedDict("EvmAct_Attest", {"attest": list[EvmAttestation]})
+EvmAct_ReportFields = TypedDict("EvmAct_ReportFields", {"is_healthy": bool})
+EvmAct_Report = TypedDict("EvmAct_Report", {"report": EvmAct_ReportFields})
+EvmAct_OpenVaultFields = TypedDict("EvmAct_OpenVaultFields", {"evm_chain": int, "address": bytes})
+EvmAct_OpenVault = TypedDict("EvmAct_OpenVault", {"open_vault": EvmAct_OpenVaultFields})
+EvmAct_CoverFields = TypedDict("EvmAct_CoverFields", {"units": int})
+EvmAct_Cover = TypedDict("EvmAct_Cover", {"cover": EvmAct_CoverFields})
+EvmAct = (
+    Literal["pause"]
+    | EvmAct_Appoint
+    | EvmAct_Halt
+    | EvmAct_Send
+    | EvmAct_Attest
+    | EvmAct_Report
+    | EvmAct_OpenVault
+    | EvmAct_Cover
+)
+EvmBridge = TypedDict("EvmBridge", {"ledger": bytes, "token": EvmToken, "mandate": EvmMandate | None, "next": EvmMandate | None, "appointed_ms": int, "paused_by": str | None, "pauses": int, "is_halted": bool, "transfers": int, "next_burn": int, "pending": int, "minted": int, "released": int, "day": int, "sent_today": int, "released_today": int})
+EvmProgress = (
+    Literal["open", "minted", "refunded"]
+)
+EvmOutbound = TypedDict("EvmOutbound", {"id": str, "number": int, "to": bytes, "units": int, "sent_ms": int, "deadline_s": int, "progress": EvmProgress})
+EvmBurn = TypedDict("EvmBurn", {"to": str, "units": int, "released": int})
+EvmVault = TypedDict("EvmVault", {"gateway": str, "member": int, "evm_chain": int, "address": bytes, "first_payout": int})
 ExchangeFeeMode = (
     Literal["settled", "spread"]
 )
@@ -275,6 +360,10 @@ GovAct_AnswerFields = TypedDict("GovAct_AnswerFields", {"roll_call": int, "conne
 GovAct_Answer = TypedDict("GovAct_Answer", {"answer": GovAct_AnswerFields})
 GovAct_CancelFields = TypedDict("GovAct_CancelFields", {"proposal": int})
 GovAct_Cancel = TypedDict("GovAct_Cancel", {"cancel": GovAct_CancelFields})
+GovAct_ProposePollFields = TypedDict("GovAct_ProposePollFields", {"motion": GovMotion, "script": int, "options": list[str]})
+GovAct_ProposePoll = TypedDict("GovAct_ProposePoll", {"propose_poll": GovAct_ProposePollFields})
+GovAct_CastFields = TypedDict("GovAct_CastFields", {"proposal": int, "ballot": str})
+GovAct_Cast = TypedDict("GovAct_Cast", {"cast": GovAct_CastFields})
 GovAct = (
     Literal["hand_over", "retire"]
     | GovAct_Lock
@@ -286,12 +375,15 @@ GovAct = (
     | GovAct_Vote
     | GovAct_Answer
     | GovAct_Cancel
+    | GovAct_ProposePoll
+    | GovAct_Cast
 )
 GovEvent_ProposedFields = TypedDict("GovEvent_ProposedFields", {"proposal": int})
 GovEvent_Proposed = TypedDict("GovEvent_Proposed", {"proposed": GovEvent_ProposedFields})
 GovEvent = (
     GovEvent_Proposed
 )
+GovPoll = TypedDict("GovPoll", {"script": int, "options": list[str], "ballots": int, "turnout": int, "winner": int | None})
 GovStage = (
     Literal["voting", "rejected", "passed", "executed", "failed"]
 )
@@ -637,6 +729,7 @@ ReserveAct = (
     | ReserveAct_WriteOff
 )
 ReserveGateway = TypedDict("ReserveGateway", {"account": str, "id": int, "attested": int, "pending": int, "day": int, "today": int})
+ReserveWithdrawal = TypedDict("ReserveWithdrawal", {"id": int, "holder": str, "units": int, "fee": int, "reference": str, "until_ms": int})
 ReserveListing = TypedDict("ReserveListing", {"merchant": str, "asset": int, "ceiling": int, "haircut_bps": int, "points": int, "minted": int})
 RewardsBudget = TypedDict("RewardsBudget", {"trade": int, "storage": int})
 RewardsAttestors = TypedDict("RewardsAttestors", {"accounts": list[str], "threshold": int})
@@ -728,6 +821,8 @@ Action_Credentials = TypedDict("Action_Credentials", {"credentials": Credentials
 Action_Shielded = TypedDict("Action_Shielded", {"shielded": ShieldedAct})
 Action_Recovery = TypedDict("Action_Recovery", {"recovery": RecoveryAct})
 Action_Bills = TypedDict("Action_Bills", {"bills": BillsAct})
+Action_Contracts = TypedDict("Action_Contracts", {"contracts": ContractsAct})
+Action_Evm = TypedDict("Action_Evm", {"evm": EvmAct})
 Action = (
     Action_Assets
     | Action_Records
@@ -752,6 +847,8 @@ Action = (
     | Action_Shielded
     | Action_Recovery
     | Action_Bills
+    | Action_Contracts
+    | Action_Evm
 )
 DecodedEvent_Ledger = TypedDict("DecodedEvent_Ledger", {"ledger": LedgerEvent})
 DecodedEvent_Assets = TypedDict("DecodedEvent_Assets", {"assets": AssetsAssetCreated})
@@ -768,6 +865,7 @@ DecodedEvent_Mall = TypedDict("DecodedEvent_Mall", {"mall": MallEvent})
 DecodedEvent_Channels = TypedDict("DecodedEvent_Channels", {"channels": ChannelsEvent})
 DecodedEvent_Credentials = TypedDict("DecodedEvent_Credentials", {"credentials": CredentialsEvent})
 DecodedEvent_Bills = TypedDict("DecodedEvent_Bills", {"bills": BillsEvent})
+DecodedEvent_Contracts = TypedDict("DecodedEvent_Contracts", {"contracts": ContractsEvent})
 DecodedEvent = (
     DecodedEvent_Ledger
     | DecodedEvent_Assets
@@ -784,6 +882,7 @@ DecodedEvent = (
     | DecodedEvent_Channels
     | DecodedEvent_Credentials
     | DecodedEvent_Bills
+    | DecodedEvent_Contracts
 )
 
 LAYOUTS: dict[str, list[Any]] = {
@@ -873,6 +972,21 @@ LAYOUTS: dict[str, list[Any]] = {
     }],
     "ChannelsPeer": ["struct", {"chain": ["fixed", 32], "epoch": "u64", "validators": ["list", ["fixed", 32]], "asset": "u32", "is_voucher": "bool", "locked": "u64"}],
     "ChannelsLink": ["struct", {"peer": ["fixed", 32], "own": ["fixed", 32], "trusted": ["fixed", 32], "bound": ["option", "u32"], "is_paused": "bool"}],
+    "ContractsFunds": ["struct", {"asset": "u32", "units": "u64"}],
+    "ContractsCall": ["struct", {"contract": "u32", "method": "string", "arguments": ["list", "string"], "funds": ["option", "ContractsFunds"]}],
+    "ContractsAct": ["enum", {
+        "deploy": ["struct", {"name": "string", "code": "bytes", "arguments": ["list", "string"]}],
+        "call": ["struct", {"call": "ContractsCall", "limit": "u64", "reference": "string"}],
+        "set_enabled": ["struct", {"contract": "u32", "is_enabled": "bool"}],
+        "set_approved": ["struct", {"contract": "u32", "is_approved": "bool"}],
+    }],
+    "ContractsEvent": ["enum", {
+        "deployed": ["struct", {"contract": "u32"}],
+        "emitted": ["struct", {"contract": "u32", "owner": "account", "topic": "string", "text": "string"}],
+        "returned": ["struct", {"output": "string", "work": "u64"}],
+    }],
+    "ContractsContract": ["struct", {"id": "u32", "name": "string", "owner": "account", "code": ["fixed", 32], "methods": ["list", "string"], "load_work": "u64", "is_enabled": "bool", "is_script": "bool", "is_approved": "bool"}],
+    "ContractsSlot": ["struct", {"key": "string", "value": "string"}],
     "CouncilReady": ["struct", {"key": ["fixed", 32], "epoch": "u64", "address": "string", "signature": ["fixed", 64]}],
     "CouncilSupport": ["struct", {"key": ["fixed", 32], "newest": "u16", "signature": ["fixed", 64]}],
     "CouncilAct": ["enum", {
@@ -930,6 +1044,37 @@ LAYOUTS: dict[str, list[Any]] = {
         "validators": "unit",
     }],
     "EquityGrant": ["struct", {"allocation": "EquityAllocation", "beneficiary": "account", "released": "u64"}],
+    "EvmToken": ["struct", {"evm_chain": "u64", "address": ["fixed", 20], "deployment": ["fixed", 32]}],
+    "EvmSignatory": ["struct", {"account": "account", "address": ["fixed", 20]}],
+    "EvmMandate": ["struct", {"number": "u64", "signers": ["list", "EvmSignatory"], "daily_limit": "u64", "minimum": "u64"}],
+    "EvmAttestation": ["enum", {
+        "approve": ["struct", {"transfer": "id", "signature": "bytes"}],
+        "minted": ["struct", {"transfer": "id"}],
+        "expired": ["struct", {"transfer": "id", "block": "u64", "time_s": "u64"}],
+        "burnt": ["struct", {"number": "u64", "to": "account", "units": "u64"}],
+        "endorse": ["struct", {"signature": "bytes"}],
+        "installed": ["struct", {"token": "EvmToken", "mandate": "EvmMandate"}],
+        "resume": ["struct", {"pause": "u64", "signature": "bytes"}],
+    }],
+    "EvmAct": ["enum", {
+        "appoint": ["struct", {"token": "EvmToken", "mandate": "EvmMandate"}],
+        "halt": ["struct", {"is_halted": "bool"}],
+        "send": ["struct", {"to": ["fixed", 20], "units": "u64", "timeout_s": "u32", "reference": "string"}],
+        "attest": ["list", "EvmAttestation"],
+        "pause": "unit",
+        "report": ["struct", {"is_healthy": "bool"}],
+        "open_vault": ["struct", {"evm_chain": "u64", "address": ["fixed", 20]}],
+        "cover": ["struct", {"units": "u64"}],
+    }],
+    "EvmBridge": ["struct", {"ledger": ["fixed", 32], "token": "EvmToken", "mandate": ["option", "EvmMandate"], "next": ["option", "EvmMandate"], "appointed_ms": "u64", "paused_by": ["option", "account"], "pauses": "u64", "is_halted": "bool", "transfers": "u64", "next_burn": "u64", "pending": "u64", "minted": "u64", "released": "u64", "day": "u64", "sent_today": "u64", "released_today": "u64"}],
+    "EvmProgress": ["enum", {
+        "open": "unit",
+        "minted": "unit",
+        "refunded": "unit",
+    }],
+    "EvmOutbound": ["struct", {"id": "id", "number": "u64", "to": ["fixed", 20], "units": "u64", "sent_ms": "u64", "deadline_s": "u64", "progress": "EvmProgress"}],
+    "EvmBurn": ["struct", {"to": "account", "units": "u64", "released": "u64"}],
+    "EvmVault": ["struct", {"gateway": "account", "member": "u32", "evm_chain": "u64", "address": ["fixed", 20], "first_payout": "u64"}],
     "ExchangeFeeMode": ["enum", {
         "settled": "unit",
         "spread": "unit",
@@ -972,10 +1117,13 @@ LAYOUTS: dict[str, list[Any]] = {
         "vote": ["struct", {"proposal": "u64", "approves": "bool"}],
         "answer": ["struct", {"roll_call": "u64", "connected": ["list", ["fixed", 32]]}],
         "cancel": ["struct", {"proposal": "u64"}],
+        "propose_poll": ["struct", {"motion": "GovMotion", "script": "u32", "options": ["list", "string"]}],
+        "cast": ["struct", {"proposal": "u64", "ballot": "string"}],
     }],
     "GovEvent": ["enum", {
         "proposed": ["struct", {"proposal": "u64"}],
     }],
+    "GovPoll": ["struct", {"script": "u32", "options": ["list", "string"], "ballots": "u32", "turnout": "u64", "winner": ["option", "u8"]}],
     "GovStage": ["enum", {
         "voting": "unit",
         "rejected": "unit",
@@ -1193,6 +1341,7 @@ LAYOUTS: dict[str, list[Any]] = {
         "write_off": ["struct", {"merchant": "account", "units": "u64", "reference": "string"}],
     }],
     "ReserveGateway": ["struct", {"account": "account", "id": "u32", "attested": "u64", "pending": "u64", "day": "u64", "today": "u64"}],
+    "ReserveWithdrawal": ["struct", {"id": "u64", "holder": "account", "units": "u64", "fee": "u64", "reference": "string", "until_ms": "u64"}],
     "ReserveListing": ["struct", {"merchant": "account", "asset": "u32", "ceiling": "u64", "haircut_bps": "u16", "points": "u64", "minted": "u64"}],
     "RewardsBudget": ["struct", {"trade": "u64", "storage": "u64"}],
     "RewardsAttestors": ["struct", {"accounts": ["list", "account"], "threshold": "u8"}],
@@ -1276,6 +1425,8 @@ MODULES: dict[str, tuple[int, Any, Any]] = {
     "shielded": (21, "ShieldedAct", "unit"),
     "recovery": (22, "RecoveryAct", "unit"),
     "bills": (23, "BillsAct", "BillsEvent"),
+    "contracts": (24, "ContractsAct", "ContractsEvent"),
+    "evm": (25, "EvmAct", "unit"),
 }
 
 # The module and name of each table, and the layouts of its keys and values.
@@ -1296,11 +1447,18 @@ TABLES: dict[str, tuple[int, str, Any, Any]] = {
     "channels.claimed": (18, "claimed", ["tuple", [["fixed", 32], "u64"]], "unit"),
     "channels.links": (18, "links", ["fixed", 32], "ChannelsLink"),
     "channels.bound-outbox": (18, "bound-outbox", "position", ["tuple", ["ChannelsTransfer", "u32"]]),
+    "contracts.contracts": (24, "contracts", "position", "ContractsContract"),
+    "contracts.code": (24, "code", ["fixed", 32], "bytes"),
+    "contracts.slots": (24, "slots", "position", "ContractsSlot"),
     "credentials.issuers": (20, "issuers", "account", "CredentialsIssuer"),
     "credentials.holders": (20, "holders", "position", "CredentialsHolder"),
     "credentials.purposes": (20, "purposes", "CredentialsPurposeId", "CredentialsPurpose"),
     "equity.income": (13, "income", "unit", "EquityIncome"),
     "equity.grants": (13, "grants", "unit", ["list", "EquityGrant"]),
+    "evm.bridge": (25, "bridge", "unit", "EvmBridge"),
+    "evm.transfers": (25, "transfers", "id", "EvmOutbound"),
+    "evm.burns": (25, "burns", "u64", "EvmBurn"),
+    "evm.vaults": (25, "vaults", "position", "EvmVault"),
     "exchange.rates": (11, "rates", "account", "ExchangeRate"),
     "gov.candidates": (16, "candidates", "unit", ["list", "GovCandidate"]),
     "gov.nodes": (16, "nodes", ["fixed", 32], "GovNodeOwner"),
@@ -1309,6 +1467,7 @@ TABLES: dict[str, tuple[int, str, Any, Any]] = {
     "gov.ranking": (16, "ranking", "unit", ["list", "account"]),
     "gov.locks": (16, "locks", "account", "GovLock"),
     "gov.voters": (16, "voters", "account", "GovVoter"),
+    "gov.polls": (16, "polls", "position", "GovPoll"),
     "gov.proposals": (16, "proposals", "position", "GovProposal"),
     "gov.failures": (16, "failures", "position", "u16"),
     "gov.roll-call": (16, "roll-call", "unit", "GovRollCall"),
@@ -1334,6 +1493,9 @@ TABLES: dict[str, tuple[int, str, Any, Any]] = {
     "private.collections": (19, "collections", "string", "PrivateCollection"),
     "private.records": (19, "records", "position", "PrivatePrivateRecord"),
     "reserve.gateways": (10, "gateways", "position", "ReserveGateway"),
+    "reserve.withdrawals": (10, "withdrawals", "position", "ReserveWithdrawal"),
+    "reserve.payouts": (10, "payouts", "position", "ReserveWithdrawal"),
+    "reserve.payout-counts": (10, "payout-counts", "u32", "u64"),
     "reserve.basket": (10, "basket", "position", "ReserveListing"),
     "rewards.budget": (14, "budget", "unit", "RewardsBudget"),
     "rewards.open-period": (14, "open-period", "unit", "RewardsPeriod"),
@@ -1461,6 +1623,8 @@ RESULT_CODES: dict[int, tuple[str, str]] = {
     1612: ("no_effect", "only the seats vote on a protocol matter, with the member's or the validator's key"),
     1613: ("no_effect", "the seats have cancelled the proposal"),
     1614: ("no_effect", "the proposal has not passed, or is no longer waiting for its execution"),
+    1615: ("no_effect", "a proposal with a script takes a ballot, and any other takes yes or no"),
+    1616: ("no_effect", "a script counts at most 1,024 ballots"),
     1700: ("no_effect", "the merchant has not opened a shop"),
     1701: ("no_effect", "the shop is closed, or its stake is too low"),
     1702: ("no_effect", "the shop does not sell this product or variant"),
@@ -1504,6 +1668,22 @@ RESULT_CODES: dict[int, tuple[str, str]] = {
     2201: ("no_effect", "nobody has asked to replace this account's key"),
     2300: ("no_effect", "another account has paid this bill"),
     2301: ("no_effect", "the bill has expired"),
+    2400: ("no_effect", "there is no such contract"),
+    2401: ("no_effect", "the code is not a valid contract"),
+    2402: ("no_effect", "the contract has no such method"),
+    2403: ("no_effect", "the council has disabled the contract, or suspended its owner"),
+    2404: ("no_effect", "the contract rejected the call"),
+    2405: ("no_effect", "the contract trapped, exceeded its stack or memory, or sent the host an invalid request"),
+    2406: ("no_effect", "the contract needs more work than the call's limit"),
+    2407: ("no_effect", "the method does not take the attached asset"),
+    2408: ("no_effect", "a voting script needs the methods `ballot` and `tally`, and must not access the ledger"),
+    2409: ("no_effect", "the seats have not approved this voting script"),
+    2500: ("no_effect", "the chain has no bridge to an EVM chain, or its first committee has not confirmed it"),
+    2501: ("no_effect", "the bridge is paused"),
+    2502: ("no_effect", "the account is not on the bridge's committee"),
+    2503: ("no_effect", "the amount is below the bridge's minimum, or above the rest of its daily limit"),
+    2504: ("no_effect", "a committee has 4 to 21 distinct signers, and each keeps or changes its account and EVM address together"),
+    2505: ("no_effect", "the gateway already has a vault"),
 }
 
 # The name and the hint of each result code.
@@ -1615,6 +1795,8 @@ RESULT_NAMES: dict[int, tuple[str, str]] = {
     1612: ("no_seat", "sign with the key of a member that has a seat"),
     1613: ("proposal_cancelled", "propose it again"),
     1614: ("not_cancellable", "`wmall gov proposals` shows its stage"),
+    1615: ("wrong_ballot", "use `wmall gov ballot` with a script, and `wmall gov vote` without"),
+    1616: ("too_many_ballots", "propose it again with the built-in vote"),
     1700: ("no_shop", "the merchant runs `wmall mall open`"),
     1701: ("shop_closed", "the merchant can run `wmall mall open`"),
     1702: ("not_for_sale", "`wmall mall product` lists a product's SKUs; a merchant adds them with `wmall mall open` and `import`"),
@@ -1658,4 +1840,20 @@ RESULT_NAMES: dict[int, tuple[str, str]] = {
     2201: ("no_key_request", "`wmall chain recovery show` lists the requests"),
     2300: ("bill_paid", "ask the cashier whether the bill is yours"),
     2301: ("bill_expired", "ask the cashier for a new code"),
+    2400: ("unknown_contract", "`wmall contract ls` lists the contracts"),
+    2401: ("invalid_code", "build it as `wmall contract new` does; docs/design/contracts.md lists the rules"),
+    2402: ("unknown_method", "`wmall contract show` lists its methods"),
+    2403: ("contract_disabled", "ask the council for the reason"),
+    2404: ("contract_rejected", "check the arguments and the funds, or ask the contract's owner"),
+    2405: ("contract_trapped", "reproduce it with `wmall contract test`, or tell the contract's owner"),
+    2406: ("over_limit", "raise the limit, up to 2,000,000, or check the contract for an endless loop"),
+    2407: ("unwanted_funds", "call it without funds, or with the asset that it expects"),
+    2408: ("not_script", "start from `wmall contract new --example ranked-choice`"),
+    2409: ("script_not_approved", "propose the decision of `wmall contract approve`, or use the built-in vote"),
+    2500: ("no_evm_bridge", "`wmall evm status` shows the state; docs/guides/evm.md has the steps"),
+    2501: ("evm_paused", "wait until `wmall evm status` shows it as open"),
+    2502: ("not_evm_signer", "`wmall evm status` lists the signers"),
+    2503: ("evm_limit", "change the amount, or wait for the next UTC day"),
+    2504: ("weak_committee", "`wmall evm signer init` creates both keys of a signer"),
+    2505: ("has_vault", "have the council admit a new gateway account for another vault"),
 }

@@ -46,12 +46,15 @@ class Executed:
 
     def error(self) -> WmallError | None:
         """Returns the error of a failed transaction."""
-        if self.result == 0:
-            return None
-        code, reason = RESULT_CODES.get(self.result, ("no_effect", f"result code {self.result}"))
-        error = WmallError(code, reason, transaction=self.id, result=self.result)
-        error.result_name, error.hint = RESULT_NAMES.get(self.result, ("unknown", None))
-        return error
+        return failure(self.result, self.id) if self.result else None
+
+
+def failure(result: int, transaction: str | None = None, cause: str | None = None) -> WmallError:
+    """Returns the error for a result code."""
+    code, reason = RESULT_CODES.get(result, ("no_effect", f"result code {result}"))
+    error = WmallError(code, cause or reason, transaction=transaction, result=result)
+    error.result_name, error.hint = RESULT_NAMES.get(result, ("unknown", None))
+    return error
 
 
 def encode_action(action: Action) -> Body:

@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 use wmall_chain_api::{DecodedEvent, TransactionState};
+use wmall_chain_runtime::contracts;
 use wmall_chain_runtime::gov::proposed_in;
 use wmall_chain_runtime::records::Record;
 use wmall_chain_runtime::{decode_act, description, explain, first_use, mall, points, result_code};
@@ -40,6 +41,12 @@ pub(crate) struct Done {
     /// Number of the mall's order whose state the transaction changed.
     #[serde(skip_serializing_if = "Option::is_none")]
     order: Option<u64>,
+    /// Id of the contract that the transaction deployed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    contract: Option<u32>,
+    /// The result of a contract's method.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    output: Option<String>,
     /// Present if this transaction only repeated the reference of the one with this id, and moved no amount.
     #[serde(skip_serializing_if = "Option::is_none")]
     repeats: Option<Hex>,
@@ -78,6 +85,18 @@ fn describe_event(event: &Event, labels: &Labels) -> (&'static str, String) {
     }
 }
 
+fn describe_contract(event: contracts::Event) -> Option<(&'static str, String)> {
+    Some(match event {
+        contracts::Event::Deployed { contract } => (
+            "contract",
+            format!("{contract}, with the account {}", contracts::account_of(contract).address()),
+        ),
+        contracts::Event::Emitted { topic, text, .. } => ("event", printable(&format!("{topic}: {text}"))),
+        contracts::Event::Returned { output, .. } if !output.is_empty() => ("output", printable(&output)),
+        _ => return None,
+    })
+}
+
 /// Prints a final receipt. Returns an error if the transaction failed, in which case only its fee was paid.
 pub(crate) async fn print(
     context: &Context,
@@ -111,6 +130,8 @@ pub(crate) async fn print(
         events: receipt.events.iter().map(Into::into).collect(),
         hold: receipt.ledger_events().find_map(placed),
         order: mall::Event::order_in(receipt).map(|(order, _)| order),
+        contract: contracts::Event::deployed_in(receipt),
+        output: contracts::Event::returned_in(receipt).map(|(output, _)| output),
         repeats: first_use(receipt).map(Into::into),
         repeated,
     };
@@ -145,6 +166,7 @@ pub(crate) async fn print(
             .chain(events)
             .chain(proposal)
             .chain(order)
+            .chain(contracts::Event::of(receipt).filter_map(describe_contract))
             .chain(done.reason.clone().map(|reason| ("failed", reason)));
         let head = format!("{} is final in block {}", done.id, done.height);
         lines.fold(head, |all, (name, text)| format!("{all}\n  {name:<10}{text}"))

@@ -89,6 +89,12 @@ pub(crate) enum GovCommand {
     Propose {
         #[command(flatten)]
         motion: MotionArgs,
+        /// Id of an approved voting script that picks one of the options.
+        #[arg(long, value_name = "CONTRACT", requires = "option")]
+        script: Option<u32>,
+        /// An option for the script; give 2 to 9. The proposal passes if the first one wins.
+        #[arg(long, value_name = "TEXT", requires = "script")]
+        option: Vec<String>,
         #[command(flatten)]
         execute: ExecuteArgs,
     },
@@ -105,6 +111,16 @@ pub(crate) enum GovCommand {
         proposal: u64,
         /// Whether you approve.
         choice: Choice,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
+    /// Vote on a proposal that has a script. This replaces your earlier ballot.
+    #[command(after_help = "wmall gov ballot 3 2,1 --key shop.key")]
+    Ballot {
+        /// Id of the proposal.
+        proposal: u64,
+        /// The ballot, in the script's notation. For ranked choice, list the options' numbers, the best first.
+        ballot: String,
         #[command(flatten)]
         execute: ExecuteArgs,
     },
@@ -241,7 +257,13 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: GovComm
             let accounts = candidates.iter().map(|candidate| candidate.account(chain));
             (Act::Elect { candidates: futures_util::future::try_join_all(accounts).await? }, execute)
         }
-        GovCommand::Propose { motion, execute } => (Act::Propose(motion.motion(chain)?), execute),
+        GovCommand::Propose { motion, script: Some(script), option, execute } => {
+            (Act::ProposePoll { motion: motion.motion(chain)?, script, options: option }, execute)
+        }
+        GovCommand::Ballot { proposal, ballot, execute } => {
+            (Act::Cast { proposal, ballot: ballot.trim().into() }, execute)
+        }
+        GovCommand::Propose { motion, execute, .. } => (Act::Propose(motion.motion(chain)?), execute),
         GovCommand::Vote { proposal, choice, execute } => {
             (Act::Vote { proposal, approves: choice == Choice::Yes }, execute)
         }

@@ -1,8 +1,11 @@
 //! Builds a proposal from decision files, and shows proposals.
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+
 use serde_json::Value;
 use wmall_chain_runtime::decode_act;
-use wmall_chain_runtime::gov::{InvalidMotion, Measure, Motion, Proposal};
+use wmall_chain_runtime::gov::{InvalidMotion, Measure, Motion, Poll, Proposal};
 use wmall_chain_runtime::wmall::Electorate;
 use wmall_ledger::{Transaction, Unsigned, council};
 
@@ -38,6 +41,8 @@ pub(crate) struct Shown {
     actions: Vec<Value>,
     /// Why the proposal was not executed although it passed.
     failure: Option<String>,
+    /// The options, if a script counts the ballots. `yes` and `no` are then 0.
+    poll: Option<Poll>,
 }
 
 impl MotionArgs {
@@ -56,8 +61,11 @@ impl MotionArgs {
     }
 }
 
-fn votes(proposal: &Proposal) -> String {
+fn votes(proposal: &Proposal, poll: Option<&Poll>) -> String {
     let Proposal { yes, no, needed, .. } = proposal;
+    if let Some(Poll { script, ballots, turnout, .. }) = poll {
+        return format!("{ballots} ballots of weight {turnout} for script {script}, quorum {needed}");
+    }
     match proposal.motion.electorate {
         Electorate::Seats => format!("{yes} seats for, {no} against, {needed} needed"),
         Electorate::Weight => format!("weight {yes} for, {no} against, quorum {needed}"),
@@ -65,12 +73,31 @@ fn votes(proposal: &Proposal) -> String {
 }
 
 pub(super) async fn list(context: &Context, chain: &ChainClient) -> Outcome {
+    let polls = RefCell::new(BTreeMap::new());
+    let fetch = async |from| {
+        if chain.protocol().await? >= 4 {
+            polls.replace(
+                chain
+                    .query_as::<Vec<(u64, Poll)>>("gov", json!({ "polls": { "from": from } }))
+                    .await?
+                    .into_iter()
+                    .collect(),
+            );
+        }
+        Ok(chain.proposals(from).await?)
+    };
     let row = |one: &Proposal| {
         let title = printable(&one.motion.title);
-        vec![one.id.to_string(), name_of(one.stage), time(one.until_ms), votes(one), title]
+        vec![
+            one.id.to_string(),
+            name_of(one.stage),
+            time(one.until_ms),
+            votes(one, polls.borrow().get(&one.id)),
+            title,
+        ]
     };
     let listing = Listing::new(context.format, &["id", "stage", "vote ends", "votes", "title"]);
-    listing.by_id(async |from| Ok(chain.proposals(from).await?), |one| one.id, row).await
+    listing.by_id(fetch, |one| one.id, row).await
 }
 
 pub(super) async fn show(context: &Context, chain: &ChainClient, id: u64) -> Outcome {
@@ -83,29 +110,49 @@ pub(super) async fn show(context: &Context, chain: &ChainClient, id: u64) -> Out
         actions.push(json!({ "module": module, "action": action, "summary": summary }));
     }
     let failure = chain.proposal_failure(id).await?.map(wmall_chain_runtime::explain);
-    context.format.print(&Shown { actions, proposal, failure }, |Shown { proposal, actions, failure }| {
-        let head = [
-            ("title", proposal.motion.title.clone()),
-            (
-                "proposer",
-                format!(
-                    "{}, with a deposit of {} WMALL",
-                    proposal.proposer.address(),
-                    wmall(proposal.deposit)
+    let poll = chain.poll(id).await?;
+    context.format.print(
+        &Shown { actions, proposal, failure, poll },
+        |Shown { proposal, actions, failure, poll }| {
+            let options = poll.iter().flat_map(|poll| (1..).zip(&poll.options)).map(|(number, text)| {
+                (
+                    "option",
+                    format!("{number}{}: {text}", if number == 1 { " (passes the proposal)" } else { "" }),
+                )
+            });
+            let winner = poll
+                .as_ref()
+                .and_then(|poll| poll.winner)
+                .map(|number| ("winner", format!("option {number}")));
+            let head = [
+                ("title", proposal.motion.title.clone()),
+                (
+                    "proposer",
+                    format!(
+                        "{}, with a deposit of {} WMALL",
+                        proposal.proposer.address(),
+                        wmall(proposal.deposit)
+                    ),
                 ),
-            ),
-            ("stage", name_of(proposal.stage)),
-            ("votes", votes(proposal)),
-            ("vote ends", time(proposal.until_ms)),
-            ("due", time(proposal.due_ms)),
-        ];
-        let measures = Vec::from_iter(actions.iter().filter_map(|one| one["summary"].as_str())).join("\n\n");
-        let text = Vec::from_iter(proposal.motion.text.lines().map(printable)).join("\n");
-        format!(
-            "{}\n{measures}\n\n{text}",
-            fields(head.into_iter().chain(failure.clone().map(|why| ("reason", why))))
-        )
-        .trim_end()
-        .into()
-    })
+                ("stage", name_of(proposal.stage)),
+                ("votes", votes(proposal, poll.as_ref())),
+                ("vote ends", time(proposal.until_ms)),
+                ("due", time(proposal.due_ms)),
+            ];
+            let measures =
+                Vec::from_iter(actions.iter().filter_map(|one| one["summary"].as_str())).join("\n\n");
+            let text = Vec::from_iter(proposal.motion.text.lines().map(printable)).join("\n");
+            format!(
+                "{}\n{measures}\n\n{text}",
+                fields(
+                    head.into_iter()
+                        .chain(options)
+                        .chain(winner)
+                        .chain(failure.clone().map(|why| ("reason", why)))
+                )
+            )
+            .trim_end()
+            .into()
+        },
+    )
 }

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 use wmall_chain_runtime::decode_act;
-use wmall_chain_runtime::gov::{Association, Contender, PROPOSAL_PAGE, Proposal, Stage, VotingPower};
+use wmall_chain_runtime::gov::{Association, Contender, PROPOSAL_PAGE, Poll, Proposal, Stage, VotingPower};
 use wmall_chain_runtime::wmall::Electorate;
 use wmall_ledger::show_key;
 use wmall_pages::{Block, Cell, Document};
@@ -129,11 +129,35 @@ pub(crate) async fn proposals(visit: &Visit<'_>, query: &Params) -> Result<Docum
     Ok(start("Proposals").section("", own.into_iter().chain([table, older])))
 }
 
+fn options(poll: &Poll) -> [Block; 2] {
+    let rows = (1..).zip(&poll.options).map(|(number, text)| {
+        [
+            count(number.into()),
+            cells::words(text),
+            if poll.winner == Some(number) { badge("winner", "stable") } else { cells::none() },
+        ]
+    });
+    let script = count(poll.script.into()).link(format!("/contracts/{}", poll.script));
+    [
+        Block::table(("options", ""), ["number", "option", "result"], rows),
+        Block::Facts(vec![("voting_script", script)]),
+    ]
+}
+
 pub(crate) async fn proposal(visit: &Visit<'_>, id: u64) -> Result<Document> {
     let page: Vec<Proposal> = visit.query("gov", json!({ "proposals": { "from": id } })).await?;
     let one =
         page.into_iter().find(|one| one.id == id).ok_or_else(|| not_found("there is no such proposal"))?;
+    let polls: Vec<(u64, Poll)> = if visit.has_protocol_4() {
+        visit.query("gov", json!({ "polls": { "from": id } })).await?
+    } else {
+        Vec::new()
+    };
+    let poll = polls.iter().find(|(of, _)| *of == id).map(|(_, poll)| poll);
     let (needed, rule) = match one.motion.electorate {
+        _ if poll.is_some() => {
+            ("quorum", "A script counts the ballots. The proposal passes if option 1 wins, with the quorum.")
+        }
         Electorate::Seats => ("seats_needed", "This is a protocol matter: it needs two thirds of the seats."),
         Electorate::Weight => (
             "quorum",
@@ -142,16 +166,26 @@ pub(crate) async fn proposal(visit: &Visit<'_>, id: u64) -> Result<Document> {
     };
     let failure: Option<u16> = visit.query("gov", json!({ "failure": id })).await.unwrap_or_default();
     let failure = failure.map(|code| tr!(" It was not executed: {}.", wmall_chain_runtime::explain(code)));
+    let figures = [("yes", one.yes), ("no", one.no)];
+    let figures =
+        poll.map_or(figures, |poll| [("ballots", poll.ballots.into()), ("total_weight", poll.turnout)]);
+    let form = [if poll.is_some() { "cast_ballot" } else { "vote" }];
     let head = [
-        Block::Figures(vec![("yes", count(one.yes)), ("no", count(one.no)), (needed, count(one.needed))]),
-        Block::text(format!("{rule}{}", failure.unwrap_or_default())),
+        Block::Figures(
+            figures
+                .into_iter()
+                .chain([(needed, one.needed)])
+                .map(|(name, number)| (name, count(number)))
+                .collect(),
+        ),
+        Block::text(format!("{}{}", word(rule), failure.unwrap_or_default())),
         Block::Facts(vec![
             ("stage", stage(&one)),
             ("proposer", visit.account(&one.proposer)),
             ("voting_ends", cells::time(one.until_ms)),
             ("due", cells::time(one.due_ms)),
         ]),
-        forms(visit, if one.stage == Stage::Voting { &["vote"] } else { &[] }, &format!("?proposal={id}")),
+        forms(visit, if one.stage == Stage::Voting { &form } else { &[] }, &format!("?proposal={id}")),
         Block::Links(vec![("proof_file", format!("/proposals/{id}/proof"))]),
     ];
     let measures = one.motion.measures.iter().map(|measure| {
@@ -164,7 +198,8 @@ pub(crate) async fn proposal(visit: &Visit<'_>, id: u64) -> Result<Document> {
     });
     let measures =
         Block::table(("measures", "This proposal is plain text."), ["measure", "as_signed"], measures);
-    let page = start(tr!("Proposal {}: {}", id, one.motion.title)).section("", head);
+    let page = start(tr!("Proposal {}: {}", id, one.motion.title))
+        .section("", head.into_iter().chain(poll.into_iter().flat_map(options)));
     let page = if one.motion.text.is_empty() {
         page
     } else {

@@ -22,6 +22,7 @@ pub(crate) fn start(title: impl Into<String>) -> Document {
         ("Market", "/market"),
         ("Association", "/association"),
         ("Proposals", "/proposals"),
+        ("ERC-20", "/evm"),
     ];
     Document::new(title).tabs(tabs.map(|(label, path)| (label, path.into())).into())
 }

@@ -131,3 +131,11 @@ pub(super) async fn vote(form: &mut Dialog<'_>) -> Step {
         form.ask("Vote", "This replaces your earlier vote.", [number("proposal", "Proposal"), choice])?;
     Ok(Intent::Act(gov::Act::Vote { proposal: proposal.get()?, approves: choice.get()? }.body()))
 }
+
+pub(super) async fn cast_ballot(form: &mut Dialog<'_>) -> Step {
+    let ballot = text("ballot", "Ballot")
+        .hint("For ranked choice, list the options' numbers with the best first, such as 2,1.");
+    let [proposal, ballot] =
+        form.ask("Vote", "This replaces your earlier vote.", [number("proposal", "Proposal"), ballot])?;
+    Ok(Intent::Act(gov::Act::Cast { proposal: proposal.get()?, ballot: ballot.text().into() }.body()))
+}

@@ -4,6 +4,7 @@
 
 mod core;
 mod equity;
+mod extensions;
 mod fields;
 mod loyalty;
 mod mall;
@@ -30,7 +31,8 @@ pub(super) async fn run(name: &str, dialog: &mut Dialog<'_>) -> Step {
         loyalty: convert redeem withdraw link_membership award refund offer_link upload_till_export set_rate keep_awards_pending
             add_to_deposit take_from_deposit add_staff remove_staff dispute rule list_in_basket;
         equity: claim_dividends claim_rewards buy sell cancel_order trade_with_treasury lock_wmall elect
-            stand_for_election retire propose vote;
+            stand_for_election retire propose vote cast_ballot;
+        extensions: call_contract send_to_evm withdraw_stablecoin;
         mall: checkout accept_order ship_order reject_order withdraw_order confirm_receipt return_goods
             refund_return refund_order keep_goods release_payment dispute_order rule_on_order rate_product open_shop change_terms
             close_shop withdraw_stake list_product upload_catalogue change_stock delist bid buy_report;

@@ -20,6 +20,12 @@ pub(crate) fn active(context: &Context<'_, '_>, account: &AccountId, role: Role)
     member(context, account).and_then(|member| member.check(role).map(|()| member))
 }
 
+/// Returns the sender if it is an active member, of any role.
+pub(crate) fn active_sender(context: &Context<'_, '_>) -> Outcome<Member> {
+    let member = member(context, &context.sender)?;
+    ensure(member.status == Status::Active, Error::MemberNotActive).map(|()| member)
+}
+
 /// Returns a merchant of any status, if the sender is that merchant or its staff with `right`.
 pub(crate) fn authorize(context: &Context<'_, '_>, merchant: &AccountId, right: Right) -> Outcome<Member> {
     let member = member(context, merchant)?;
@@ -39,16 +45,16 @@ pub(crate) fn spend(context: &mut Context<'_, '_>, merchant: &AccountId, units: 
     call(context, MEMBERS_MODULE, &Request::Spend { merchant: *merchant, units })
 }
 
-/// Refills the sender's allowance. The caller must bound how often that happens.
-pub(crate) fn refill(context: &mut Context<'_, '_>) -> Outcome {
-    call(context, MEMBERS_MODULE, &Request::Refill)
+/// Refills an account's allowance. The caller must bound how often that happens.
+pub(crate) fn refill(context: &mut Context<'_, '_>, account: AccountId) -> Outcome {
+    call(context, MEMBERS_MODULE, &Request::Refill(account))
 }
 
 /// A request of another module.
 #[derive(Encode, Decode)]
 pub(super) enum Request {
     Spend { merchant: AccountId, units: u64 },
-    Refill,
+    Refill(AccountId),
 }
 
 fn grant_permit(context: &mut Context<'_, '_>, account: &AccountId) -> Outcome {

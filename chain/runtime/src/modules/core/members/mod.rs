@@ -13,7 +13,9 @@ pub use self::action::Act;
 use self::action::{Event, NAME};
 pub(crate) use self::error::Error;
 use self::execute::{Request, admit, delegate, dismiss, set_status};
-pub(crate) use self::execute::{active, authorize, inactive, is_frozen, is_suspended, member, refill, spend};
+pub(crate) use self::execute::{
+    active, active_sender, authorize, inactive, is_frozen, is_suspended, member, refill, spend,
+};
 use self::query::Query;
 pub use self::query::{Offices, offices};
 use self::state::STAFF;
@@ -60,14 +62,13 @@ impl Module for Members {
 
     /// Serves [`spend`].
     fn serve(caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
-        if ![POINTS_MODULE, SETTLEMENT_MODULE, MALL_MODULE].contains(&caller) {
+        if ![POINTS_MODULE, SETTLEMENT_MODULE, MALL_MODULE, EVM_MODULE].contains(&caller) {
             return Err(Fault::Forbidden.into());
         }
         let (merchant, units) = match decoded(request)? {
             Request::Spend { merchant, units } => (merchant, units),
-            Request::Refill => {
-                let sender = context.sender;
-                context.grant_allowance(&sender, context.parameter(&wmall_ledger::ALLOWANCE))?;
+            Request::Refill(account) => {
+                context.grant_allowance(&account, context.parameter(&wmall_ledger::ALLOWANCE))?;
                 return Ok(());
             }
         };

@@ -49,6 +49,10 @@ pub enum Act {
     },
     /// Cancels a proposal that has passed and is not executed yet. It is a protective measure of the seats.
     Cancel { proposal: u64 },
+    /// Like `Propose`, for a vote by weight among options, which an approved script counts.
+    ProposePoll { motion: Motion, script: u32, options: Vec<String> },
+    /// Votes on a proposal that has a script, in the script's own notation.
+    Cast { proposal: u64, ballot: String },
 }
 
 impl Act {
@@ -95,6 +99,15 @@ impl Action for Act {
             Self::Vote { proposal, .. } => say!("[Vote|Voted] against proposal {proposal}", proposal),
             Self::Answer { roll_call, .. } => say!("[Answer|Answered] roll call {roll_call}", roll_call),
             Self::Cancel { proposal } => say!("[Cancel|Cancelled] proposal {proposal}", proposal),
+            Self::ProposePoll { motion: Motion { title, .. }, script, options } => say!(
+                "[Propose|Proposed] a choice among {options}, counted by contract {script}: {title}",
+                options = Part::list(options),
+                script,
+                title
+            ),
+            Self::Cast { proposal, ballot } => {
+                say!("[Vote|Voted] on proposal {proposal}: {ballot}", proposal, ballot)
+            }
         }
     }
 
@@ -107,7 +120,7 @@ impl Action for Act {
     }
 
     fn since(&self) -> u16 {
-        if matches!(self, Self::Cancel { .. }) { 4 } else { 0 }
+        if matches!(self, Self::Cancel { .. } | Self::ProposePoll { .. } | Self::Cast { .. }) { 4 } else { 0 }
     }
 
     fn is_protective(&self) -> bool {

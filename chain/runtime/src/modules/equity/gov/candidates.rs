@@ -4,8 +4,9 @@ use wmall_ledger::is_address;
 use wmall_rbft::{ChainId, Checker, Signature, Signer, Zip215};
 
 use super::error::Error;
-use super::locks::{self, Lock, active_sender};
+use super::locks::{self, Lock};
 use super::parameters::{PENALTY, STAKE};
+use crate::members::active_sender;
 use crate::members::{self, MEMBERS, Role, Status};
 use crate::modules::prelude::*;
 

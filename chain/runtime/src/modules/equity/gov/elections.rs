@@ -53,7 +53,7 @@ pub(super) fn open(context: &mut Context<'_, '_>) {
 /// Replaces the ballot of the sender's voter.
 pub(super) fn vote(context: &mut Context<'_, '_>, chosen: Vec<AccountId>) -> Outcome {
     if context.protocol() >= 4 {
-        locks::active_sender(context)?;
+        crate::members::active_sender(context)?;
     }
     let mut election =
         context.get(&ELECTION, &()).filter(|open| context.time.0 < open.until_ms).ok_or(Error::NoElection)?;

@@ -50,4 +50,10 @@ errors! {
     NotCancellable = 1614, "not_cancellable",
         "the proposal has not passed, or is no longer waiting for its execution",
         "`wmall gov proposals` shows its stage";
+    WrongBallot = 1615, "wrong_ballot",
+        "a proposal with a script takes a ballot, and any other takes yes or no",
+        "use `wmall gov ballot` with a script, and `wmall gov vote` without";
+    TooManyBallots = 1616, "too_many_ballots",
+        "a script counts at most 1,024 ballots",
+        "propose it again with the built-in vote";
 }

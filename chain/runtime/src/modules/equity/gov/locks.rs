@@ -6,7 +6,7 @@
 use super::due::Due;
 use super::error::Error;
 use super::parameters::{MAX_WEIGHT, UNLOCK};
-use crate::members::{self, Member, Status};
+use crate::members::{self, active_sender};
 use crate::modules::prelude::*;
 use crate::wmall::{LOCKS, ONE_WMALL, listed};
 
@@ -107,14 +107,6 @@ impl Lock {
         context.put(&LOCKED, member, self);
         Ok(context.set_deposited(&pot, member, add(self.locked, self.unlocking)?)?)
     }
-}
-
-/// Returns the sender if it is an active member, of any role.
-pub(super) fn active_sender(context: &Context<'_, '_>) -> Outcome<Member> {
-    members::member(context, &context.sender).and_then(|member| match member.status {
-        Status::Active => Ok(member),
-        Status::Suspended | Status::Revoked => Err(crate::members::Error::MemberNotActive.into()),
-    })
 }
 
 /// Returns the sender's voter, and its weight in a vote that was opened at `opened_ms`.

@@ -8,6 +8,7 @@ mod error;
 mod execute;
 mod locks;
 mod parameters;
+mod polls;
 mod proposals;
 mod query;
 mod roll_call;
@@ -25,6 +26,7 @@ pub use self::elections::{ELECTION, Election, RANKING};
 use self::error::Error;
 use self::execute::{hand_over, lock};
 pub use self::locks::{LOCKED, Lock, VOTERS, Voter};
+pub use self::polls::{POLLS, Poll};
 pub use self::proposals::{
     InvalidMotion, MAX_MEASURES, MAX_TEXT, MAX_TITLE, Measure, Motion, PROPOSAL_FAILURES, PROPOSALS,
     Proposal, SeatVote, Stage,
@@ -48,7 +50,7 @@ impl Module for Gov {
     const HAS_DECISIONS: bool = true;
     const ENACTS_PROPOSALS: bool = true;
     const PUBLIC_TABLES: &'static [&'static dyn AnyTable] =
-        &[&HANDED_OVER, &CANDIDATES, &ELECTION, &PROPOSALS, &PROPOSAL_FAILURES];
+        &[&HANDED_OVER, &CANDIDATES, &ELECTION, &PROPOSALS, &PROPOSAL_FAILURES, &POLLS];
     type Act = Act;
     type Due = Due;
     type Event = Event;
@@ -79,6 +81,17 @@ impl Module for Gov {
             Act::Elect { candidates } => elections::vote(context, candidates),
             Act::Propose(motion) => proposals::propose(context, motion)
                 .map(|proposal| emit(context, NAME, &Event::Proposed { proposal })),
+            Act::ProposePoll { motion, script, options } => {
+                require(
+                    context,
+                    motion.electorate == Electorate::Weight,
+                    "the seats always use the built-in vote",
+                )?;
+                let proposal = proposals::propose(context, motion)?;
+                emit(context, NAME, &Event::Proposed { proposal });
+                polls::open(context, proposal, script, options)
+            }
+            Act::Cast { proposal, ballot } => proposals::cast(context, proposal, ballot),
             Act::Vote { proposal, approves } => proposals::vote(context, proposal, approves),
         }
     }

@@ -5,11 +5,13 @@ use wmall_ledger::{FAILED_ACTIONS, council};
 use super::candidates::{OFFENDERS, candidates, former_owner};
 use super::due::Due;
 use super::error::Error;
-use super::locks::{self, TOTAL_WEIGHT, active_sender};
+use super::locks::{self, TOTAL_WEIGHT};
 use super::parameters::{DELAY, DEPOSIT, QUORUM, VOTING};
+use super::polls;
 use crate::council::Act as Decision;
 use crate::framework::module::Decree;
 use crate::framework::registry::action;
+use crate::members::active_sender;
 use crate::modules::prelude::*;
 use crate::wmall::{PROPOSAL_DEPOSITS, listed, treasury};
 
@@ -89,7 +91,7 @@ pub enum Stage {
     Passed,
     /// All its measures have taken effect.
     Executed,
-    /// A measure failed, so none has taken effect.
+    /// A measure or the voting script failed, so no measure has taken effect.
     Failed,
 }
 
@@ -253,6 +255,7 @@ pub(super) fn vote(context: &mut Context<'_, '_>, id: u64, approves: bool) -> Ou
             context.schedule_system(context.time, encode(&Due::Tally(id)));
         }
     } else {
+        ensure(polls::find(context, id).is_none(), Error::WrongBallot)?;
         let (voter, weight) = locks::weigh(context, proposal.from_ms)?;
         if let Some((approved, weight)) = context.get(&BALLOTS, &(id, voter)) {
             let sum = if approved { &mut proposal.yes } else { &mut proposal.no };
@@ -264,6 +267,14 @@ pub(super) fn vote(context: &mut Context<'_, '_>, id: u64, approves: bool) -> Ou
     }
     proposal.save(context);
     Ok(())
+}
+
+pub(super) fn cast(context: &mut Context<'_, '_>, id: u64, ballot: String) -> Outcome {
+    let proposal = Proposal::load(context, id)?;
+    ensure(context.time.0 < proposal.until_ms, Error::ProposalNotOpen)?;
+    let poll = polls::find(context, id).ok_or(Error::WrongBallot)?;
+    let (voter, weight) = locks::weigh(context, proposal.from_ms)?;
+    poll.cast(context, id, voter, weight, ballot)
 }
 
 /// Ends a vote. The deposit goes to the treasury if too few took part, and otherwise returns.
@@ -280,13 +291,25 @@ pub(super) fn tally(context: &mut Context<'_, '_>, id: u64) -> Outcome {
         proposal.count_seats(context);
     }
     let Proposal { yes, no, needed, .. } = proposal;
-    let has_turnout = add(yes, no)? >= if is_of_seats { needed.div_ceil(2) } else { needed };
-    let has_passed = if is_of_seats { yes >= needed } else { has_turnout && yes > no };
+    let poll = polls::find(context, id);
+    let turnout = poll.as_ref().map_or(add(yes, no)?, |poll| poll.turnout);
+    let has_turnout = turnout >= if is_of_seats { needed.div_ceil(2) } else { needed };
+    let has_passed = match poll {
+        Some(poll) => poll.count(context, id, needed),
+        None => Ok(if is_of_seats { yes >= needed } else { has_turnout && yes > no }),
+    };
     let pot = context.pot(PROPOSAL_DEPOSITS);
-    let to = if has_turnout { proposal.proposer } else { treasury() };
+    let to = if has_turnout || has_passed.is_err() { proposal.proposer } else { treasury() };
     pay(context, &pot, &to, listed(context)?, proposal.deposit)?;
-    proposal.stage = if has_passed { Stage::Passed } else { Stage::Rejected };
-    if has_passed {
+    proposal.stage = match has_passed {
+        Ok(true) => Stage::Passed,
+        Ok(false) => Stage::Rejected,
+        Err(failure) => {
+            context.put(&PROPOSAL_FAILURES, &Position(id.into()), &failure.code);
+            Stage::Failed
+        }
+    };
+    if proposal.stage == Stage::Passed {
         proposal.schedule_execution(context);
     }
     proposal.save(context);

@@ -4,6 +4,7 @@ use super::action::PROPOSAL_PAGE;
 use super::candidates::{CANDIDATES, Candidate, OFFENDERS};
 use super::elections::{ELECTION, Election, RANKING};
 use super::locks::{self, LOCKED, Lock, VOTERS};
+use super::polls::{POLLS, Poll};
 use super::proposals::{self, PROPOSALS, Proposal};
 use super::roll_call::{self, PRESENCE};
 use crate::modules::prelude::*;
@@ -65,6 +66,8 @@ pub(crate) enum Query {
     Proposals { from: u64 },
     /// The result code of a proposal that passed but was not executed.
     Failure(u64),
+    /// Up to 25 polls with their proposals' ids, starting at an id.
+    Polls { from: u64 },
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -75,6 +78,7 @@ pub(crate) enum Response {
     Power(VotingPower),
     Proposals(Vec<Proposal>),
     Failure(Option<u16>),
+    Polls(Vec<(u64, Poll)>),
 }
 
 /// Returns the seats, the candidates and the election.
@@ -119,7 +123,9 @@ impl ModuleQuery for Query {
 
     fn audience(&self) -> Audience {
         match *self {
-            Self::Association | Self::Failure(_) | Self::Proposals { .. } => Audience::Everyone,
+            Self::Association | Self::Failure(_) | Self::Polls { .. } | Self::Proposals { .. } => {
+                Audience::Everyone
+            }
             Self::Power(account) => Audience::Account(account),
         }
     }
@@ -129,6 +135,10 @@ impl ModuleQuery for Query {
             Self::Association => Response::Association(association(state)?),
             Self::Failure(id) => {
                 Response::Failure(state.get(&proposals::PROPOSAL_FAILURES, &Position(id.into()))?)
+            }
+            Self::Polls { from } => {
+                let polls = state.scan(&POLLS, from.into()..=u64::MAX.into(), PROPOSAL_PAGE)?;
+                Response::Polls(polls.into_iter().map(|(id, poll)| (id.0 as u64, poll)).collect())
             }
             Self::Power(member) => {
                 let lock = state.get(&LOCKED, &member)?.unwrap_or_default();

@@ -5,8 +5,8 @@ use wmall_ledger::{AssetTerms, MAX_NAME};
 use super::entries::MAX_ENTRIES;
 use super::error::Error;
 use super::state::{
-    CARDS, Customer, Event, ISSUER, MAX_POINTS_DECIMALS, MERCHANTS, MOVED, MemberId, MemberTotals, NAME,
-    PENDING_UNITS, PROGRAMS, Program, Totals, program,
+    CARDS, Customer, Entry, Event, ISSUER, MAX_POINTS_DECIMALS, MERCHANTS, MOVED, MemberId, MemberTotals,
+    NAME, PENDING_UNITS, PROGRAMS, Program, Totals, program,
 };
 use crate::members::{self, Role};
 use crate::modules::prelude::*;
@@ -24,6 +24,15 @@ pub(crate) fn award_purchase(
     units: u64,
 ) -> Outcome {
     call(context, POINTS_MODULE, &(merchant, buyer, units))
+}
+
+/// Records an entry of the sender, which is a contract on a merchant's staff. Only the module `contracts` may call this.
+pub(crate) fn record_for_contract(
+    context: &mut Context<'_, '_>,
+    merchant: &AccountId,
+    entry: &Entry,
+) -> Outcome {
+    call(context, POINTS_MODULE, &(merchant, entry))
 }
 
 pub(super) fn create(

@@ -14,7 +14,7 @@ pub use self::action::Act;
 pub use self::entries::MAX_ENTRIES;
 use self::error::Error;
 use self::execute::create;
-pub(crate) use self::execute::{award_purchase, issue_bought, redeem_for_bill};
+pub(crate) use self::execute::{award_purchase, issue_bought, record_for_contract, redeem_for_bill};
 use self::query::Query;
 pub(crate) use self::state::program;
 pub use self::state::{
@@ -66,13 +66,17 @@ impl Module for Points {
         }
     }
 
-    /// Serves [`issue_bought`], [`award_purchase`] and [`redeem_for_bill`].
+    /// Serves [`issue_bought`], [`award_purchase`], [`record_for_contract`] and [`redeem_for_bill`].
     fn serve(caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
         match caller {
             EXCHANGE_MODULE => {
                 let (merchant, units) = decoded(request)?;
                 let buyer = context.sender;
                 entries::issue(context, &buyer, program(context, &merchant)?.asset, units)
+            }
+            CONTRACTS_MODULE => {
+                let (merchant, entry) = decoded(request)?;
+                entries::record(context, &merchant, vec![entry])
             }
             BILLS_MODULE => {
                 let (merchant, units) = decoded(request)?;

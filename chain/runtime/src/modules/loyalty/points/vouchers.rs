@@ -56,5 +56,5 @@ pub(super) fn claim(context: &mut Context<'_, '_>, sale: &Sale, voucher: Account
     context.put(&PROGRAMS, &sale.0, &program);
     context.put(&ENTRIES, sale, &Recorded { customer: to, ..recorded });
     emit(context, NAME, &Event::Recorded { asset, customer: to, units, debt });
-    members::refill(context)
+    members::refill(context, context.sender)
 }

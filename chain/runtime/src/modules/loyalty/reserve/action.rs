@@ -92,6 +92,11 @@ impl Act {
     pub fn body(&self) -> Body {
         body(RESERVE_MODULE, self)
     }
+
+    /// Decodes a body if it is an action of this module.
+    pub fn of(body: &Body) -> Option<Self> {
+        act_in(RESERVE_MODULE, body)
+    }
 }
 
 impl Action for Act {

@@ -15,9 +15,10 @@ pub use self::action::Act;
 pub use self::basket::{MAX_LISTINGS, Valued, basket};
 pub(crate) use self::error::Error;
 use self::execute::open;
-use self::money::WITHDRAWALS;
-pub use self::money::{GATEWAYS, Gateway, Withdrawal, withdrawal_fee};
-pub use self::parameters::WITHDRAWAL_FEE;
+pub use self::money::{
+    GATEWAYS, Gateway, PAYOUT_COUNTS, PAYOUTS, WITHDRAWALS, Withdrawal, payout_position, withdrawal_fee,
+};
+pub use self::parameters::{DEADLINE, MAX_DEPOSIT, WITHDRAWAL_FEE};
 pub use self::query::Backing;
 use self::query::Query;
 pub use self::state::{BASKET, Listing, basket_account, withdrawals_account};
@@ -39,7 +40,7 @@ impl Module for Reserve {
     const PARAMETERS: &'static [ModuleParameter] = parameters::ALL;
     const ERRORS: &'static [ResultCode] = Error::ALL;
     const DUE_IS_BATCH: bool = false;
-    const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&POINT, &BASKET, &GATEWAYS];
+    const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&POINT, &BASKET, &GATEWAYS, &PAYOUT_COUNTS];
 
     type Act = Act;
     type Due = (u32, u64);
@@ -126,6 +127,15 @@ impl Module for Reserve {
             }
         }
         Ok(None)
+    }
+
+    /// A gateway gets no proof of absence, because that can contain another gateway's withdrawal.
+    fn readers(key: &Key, state: Reader<'_>) -> Read<Vec<Audience>> {
+        let Some(at) = WITHDRAWALS.position_of(key).or(PAYOUTS.position_of(key)) else {
+            return Ok(Vec::new());
+        };
+        let gateway = state.0.get(key)?.and(state.get(&GATEWAYS, &group_of(at))?);
+        Ok(Vec::from_iter(gateway.map(|gateway| Audience::Account(gateway.account))))
     }
 
     fn migration(from: u16) -> Option<Vec<u8>> {

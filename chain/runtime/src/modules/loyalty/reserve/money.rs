@@ -12,8 +12,8 @@ use crate::wmall::pay_income;
 
 /// The gateways that have attested money, by member id.
 pub const GATEWAYS: Table<Position, Gateway> = Table::new(RESERVE_MODULE, "gateways");
-/// The open withdrawals, by the gateway's member id and their own id.
-pub(super) const WITHDRAWALS: Table<Position, Withdrawal> = Table::new(RESERVE_MODULE, "withdrawals");
+/// The open withdrawals, by the gateway's member id and their own id, as in [`payout_position`].
+pub const WITHDRAWALS: Table<Position, Withdrawal> = Table::new(RESERVE_MODULE, "withdrawals");
 /// The recipient and the amount of each attestation, and the time until which its gateway can correct it.
 const ATTESTATIONS: Table<(AccountId, String), (AccountId, u64, u64)> =
     Table::new(RESERVE_MODULE, "attestations");
@@ -24,7 +24,17 @@ const MAX_MOVES: usize = 8;
 /// The POINT that holders burnt before protocol 4. Its backing remains.
 pub(super) const BURNT: Table<(), u64> = Table::new(RESERVE_MODULE, "burnt");
 /// The withdrawals that each gateway has paid, so that a retry can tell them from expired ones. Needs protocol 4.
-const PAID: Table<(u32, u64), ()> = Table::new(RESERVE_MODULE, "paid");
+pub(super) const PAID: Table<(u32, u64), ()> = Table::new(RESERVE_MODULE, "paid");
+/// The withdrawals that each gateway has paid, in order. They are the queue of a gateway that burns before it sends the
+/// money; see [`payout_position`]. Needs protocol 4.
+pub const PAYOUTS: Table<Position, Withdrawal> = Table::new(RESERVE_MODULE, "payouts");
+/// The number of each gateway's payouts, by member id.
+pub const PAYOUT_COUNTS: Table<u32, u64> = Table::new(RESERVE_MODULE, "payout-counts");
+
+/// Returns the position of a payout of the gateway with this member id. Payouts count up from 0.
+pub fn payout_position(gateway: u32, number: u64) -> Position {
+    position(gateway, number.into())
+}
 
 /// The money that a gateway holds for POINT. Amounts are in units of POINT.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
@@ -162,10 +172,15 @@ pub(super) fn decide(context: &mut Context<'_, '_>, id: u64, is_paid: bool) -> O
         context.put(&PAID, &(gateway.id, id), &());
     }
     let gateway = gateway.id;
-    let Withdrawal { units, fee, .. } =
+    let withdrawal @ Withdrawal { units, fee, .. } =
         remove(context, gateway, id, is_paid).ok_or(Error::UnknownWithdrawal)?;
     if !is_paid {
         return Ok(context.void(id)?);
+    }
+    if context.protocol() >= 4 {
+        let count = context.get(&PAYOUT_COUNTS, &gateway).unwrap_or(0);
+        context.put(&PAYOUTS, &payout_position(gateway, count), &withdrawal);
+        context.put(&PAYOUT_COUNTS, &gateway, &add(count, 1)?);
     }
     let issuer = context.pot(ISSUER);
     context.capture(id, add(units, fee)?)?;

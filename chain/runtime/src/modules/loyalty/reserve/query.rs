@@ -1,7 +1,7 @@
 //! Queries of the reserve module.
 
 use super::basket::{Valued, basket, redemption_cost};
-use super::money::{GATEWAYS, Gateway, WITHDRAWALS, Withdrawal};
+use super::money::{GATEWAYS, Gateway, PAID, WITHDRAWALS, Withdrawal};
 use super::state::BASKET;
 use crate::exchange::Market;
 use crate::members::MEMBERS;
@@ -52,6 +52,12 @@ pub(crate) enum Query {
         redeem: bool,
         at_ms: u64,
     },
+    /// Whether a withdrawal from protocol 4 on is neither open nor paid.
+    IsReturned {
+        gateway: AccountId,
+        #[serde(with = "Decimal")]
+        withdrawal: u64,
+    },
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -61,6 +67,7 @@ pub(crate) enum Response {
     Backing(Option<Backing>),
     Withdrawals(Vec<Withdrawal>),
     Quote(#[serde(with = "MaybeDecimal")] Option<u64>),
+    IsReturned(bool),
 }
 
 pub(super) fn backing(state: Reader<'_>, at_ms: u64) -> Result<Option<Backing>, StateError> {
@@ -78,7 +85,7 @@ impl ModuleQuery for Query {
 
     fn audience(&self) -> Audience {
         match *self {
-            Self::Backing { .. } | Self::Quote { .. } => Audience::Everyone,
+            Self::Backing { .. } | Self::IsReturned { .. } | Self::Quote { .. } => Audience::Everyone,
             Self::Withdrawals { gateway, holder, .. } => Audience::Account(holder.unwrap_or(gateway)),
         }
     }
@@ -95,6 +102,11 @@ impl ModuleQuery for Query {
                 open.retain(|withdrawal| holder.is_none_or(|holder| holder == withdrawal.holder));
                 open.truncate(PAGE);
                 Response::Withdrawals(open)
+            }
+            Self::IsReturned { gateway, withdrawal } => {
+                let gateway = state.get(&MEMBERS, &gateway)?.map_or(0, |member| member.id);
+                let is_open = state.get(&WITHDRAWALS, &position(gateway, withdrawal.into()))?.is_some();
+                Response::IsReturned(!is_open && state.get(&PAID, &(gateway, withdrawal))?.is_none())
             }
             Self::Quote { merchant, units, redeem, at_ms } => {
                 let Some(market) = Market::read(&state, &merchant, at_ms)? else {

@@ -104,6 +104,7 @@ impl Module for Settlement {
                     POINTS_MODULE,
                     RESERVE_MODULE,
                     BILLS_MODULE,
+                    CONTRACTS_MODULE,
                 ]
                 .contains(&caller) =>
             {

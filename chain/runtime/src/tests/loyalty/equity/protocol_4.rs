@@ -1,6 +1,8 @@
 //! The rules of protocol 4, on chains that were upgraded to it.
 
 mod allowances;
+mod bridge;
+mod contracts;
 mod cover;
 mod every_action;
 mod governance;

@@ -1,0 +1,198 @@
+//! Compares contracts with plain transfers, and measures the gas of a mint.
+
+use std::path::Path;
+use std::time::Instant;
+
+use anyhow::{Result, ensure};
+use serde_json::json;
+use wasm_encoder as wasm;
+use wmall_chain_api::KeyFile;
+use wmall_chain_runtime::contracts::{Act, Call, Funds, MAX_LIMIT, account_of};
+use wmall_chain_runtime::evm::{EvmAddress, Mandate, Outbound, Progress, Signatory};
+use wmall_chain_runtime::{assets, members};
+use wmall_evm::{EvmKey, Message, Node, TokenContract, Wallet};
+use wmall_ledger::{AccountId, AssetId, BLOCK_WORK, Body, TransactionId};
+
+use crate::business::{Net, POINT, compare};
+use crate::execution::Ledger;
+use crate::report::Report;
+use crate::{RUNS, median};
+
+const STAMP_CARD: &[u8] = include_bytes!("../../client/contracts/build/stamp-card.wasm");
+const MISBEHAVE: &[u8] = include_bytes!("../../client/contracts/build/misbehave.wasm");
+const OVER_LIMIT: u16 = 2406;
+/// The expensive methods, with their result codes.
+const METHODS: [(&str, u16); 6] = [
+    ("spin", OVER_LIMIT),
+    ("divide", OVER_LIMIT),
+    ("fill", OVER_LIMIT),
+    ("read", OVER_LIMIT),
+    ("identify", OVER_LIMIT),
+    ("write", 0),
+];
+/// The transactions that fill a block.
+const CALLS: u64 = BLOCK_WORK.div_ceil(MAX_LIMIT);
+const TRANSFERS: u64 = BLOCK_WORK / 832;
+
+fn deploy(code: &[u8], arguments: &[&str]) -> Body {
+    Act::Deploy {
+        name: "bench".into(),
+        code: code.into(),
+        arguments: arguments.iter().map(ToString::to_string).collect(),
+    }
+    .body()
+}
+
+fn call(contract: u32, method: &str, prefix: u64, limit: u64) -> Body {
+    let call = Call { contract, method: method.into(), arguments: vec![format!("{prefix}/")], funds: None };
+    Act::Call { call, limit, reference: String::new() }.body()
+}
+
+/// Returns a module of nearly the largest size, whose many blocks and pending operands are slow to compile.
+fn heavy(seed: u32) -> Vec<u8> {
+    let mut body = wasm::Function::new([(60, wasm::ValType::I32)]);
+    let code = &mut body.instructions();
+    (0..60).for_each(|local| _ = code.local_get(local));
+    (0..5900).for_each(|local| {
+        _ = code.local_get(local % 60).if_(wasm::BlockType::Empty).return_().end().local_tee(local % 60)
+    });
+    code.i32_const(seed as i32).return_().end();
+    let mut types = wasm::TypeSection::new();
+    types.ty().function([], []);
+    let memory =
+        wasm::MemoryType { minimum: 0, maximum: None, memory64: false, shared: false, page_size_log2: None };
+    let mut module = wasm::Module::new();
+    module
+        .section(&types)
+        .section(wasm::FunctionSection::new().function(0))
+        .section(wasm::MemorySection::new().memory(memory));
+    module
+        .section(wasm::ExportSection::new().export("run", wasm::ExportKind::Func, 0))
+        .section(wasm::CodeSection::new().function(&body));
+    module.finish()
+}
+
+/// Times execution alone. On validators, signatures and consensus make the transfers look slower.
+fn in_memory(report: &mut Report) -> Result<()> {
+    const SHOP: [u8; 32] = [7; 32];
+    let (mut ledger, council) = Ledger::new()?;
+    let shop = AccountId::of(&SHOP);
+    let admit = members::Act::Admit {
+        account: shop,
+        name: "shop".into(),
+        roles: vec![members::Role::Merchant],
+        deposit: 0,
+    };
+    let asset = AssetId(wmall_ledger::Reader(&ledger.state).asset_count()?);
+    let setup = [
+        assets::Act::Create { name: "a".into(), decimals: 0 }.body(),
+        assets::Act::Issue { asset, to: shop, units: 1 << 40 }.body(),
+        deploy(MISBEHAVE, &[]),
+    ];
+    ledger.run(&[(council, admit.body())])?;
+    ledger.run(&setup.map(|body| (SHOP, body)))?;
+    // There are several times as many as the cache holds.
+    (0..600).try_for_each(|seed| ledger.run(&[(SHOP, deploy(&heavy(seed), &[]))]).map(drop))?;
+    let trial =
+        json!({ "try": { "call": { "contract": 500, "method": "run", "arguments": ["0/"] }, "at_ms": 0 } });
+    let load = wmall_chain_runtime::query("contracts", trial, &ledger.state)?["work"].as_u64().unwrap_or(0);
+    let mut time = |count: u64, code, make: &dyn Fn(u64) -> Body| {
+        let block = |run| Vec::from_iter((run * count..(run + 1) * count).map(|index| (SHOP, make(index))));
+        (0..RUNS as u64)
+            .map(|run| Ok(ledger.run_expecting(&block(run), code)?.0))
+            .collect::<Result<_>>()
+            .map(median)
+    };
+    let payee = |index: u64| AccountId(blake3::hash(&index.to_le_bytes()).into());
+    let plain = time(TRANSFERS, 0, &|index| {
+        assets::Act::Transfer { asset, outputs: vec![(payee(index), 1)] }.body()
+    })?;
+    report.plain("executing a block of transfers", &format!("{plain:.0} ms"), "");
+    for (method, code) in METHODS {
+        report.at_most(
+            &format!("executing a block of `{method}`"),
+            time(CALLS, code, &|index| call(1, method, index, MAX_LIMIT))? / plain,
+            3.0,
+            "times",
+        );
+    }
+    let cold = time(BLOCK_WORK / (load + 512), 0, &|index| call(index as u32 + 2, "run", 0, load))?;
+    report.at_most("executing a block of uncached modules", cold / plain, 3.0, "times");
+    Ok(())
+}
+
+async fn on_validators(net: &mut Net, report: &mut Report) -> Result<()> {
+    const BLOCKS: u64 = 4;
+    net.as_shop(deploy(MISBEHAVE, &[])).await?;
+    net.as_shop(deploy(STAMP_CARD, &["1", "10", "1"])).await?;
+    net.as_shop(
+        members::Act::Delegate { account: account_of(2), right: members::Right::Till, daily_limit: u64::MAX }
+            .body(),
+    )
+    .await?;
+    let buy = Call {
+        contract: 2,
+        method: "buy".into(),
+        arguments: Vec::new(),
+        funds: Some(Funds { asset: POINT, units: 1 }),
+    };
+    let buy = net.chain.contract_call(buy, net.key("merchant-1")?.account(), String::new()).await?;
+    let mut runs = Vec::new();
+    for _ in 0..RUNS {
+        runs.push([net.transfers().await?, net.send(10, |_, _| buy.clone()).await?]);
+    }
+    let [transfers, stamps] = [0, 1].map(|at| median(runs.iter().map(|run| run[at]).collect()));
+    compare(report, "stamp-card calls", stamps, "transfers", transfers, 0.3);
+    for (method, code) in METHODS {
+        let mut signed = Vec::new();
+        for index in 0..BLOCKS * CALLS {
+            signed.push(net.chain.sign(&KeyFile::generate()?, call(1, method, index, MAX_LIMIT)).await?);
+        }
+        let started = Instant::now();
+        let done = futures_util::future::try_join_all(signed.iter().map(|one| net.chain.send(one))).await?;
+        ensure!(done.iter().all(|proven| proven.receipt.code == code), "`{method}` has another result");
+        let ratio = started.elapsed().as_secs_f64() / BLOCKS as f64 / (TRANSFERS as f64 / transfers);
+        report.at_most(&format!("a block's work of `{method}`, on validators"), ratio, 3.0, "times");
+    }
+    Ok(())
+}
+
+/// Returns the gas of a token's first mint, which is its most expensive.
+async fn mint_gas() -> Result<u64> {
+    let (_anvil, url) = wmall_tests::anvil::start();
+    let wallet = Wallet::new(Node::new(&url, false)?, EvmKey::generate()?);
+    wallet.node.request("anvil_setBalance", json!([wallet.key.address(), "0xffffffffffffffff"])).await?;
+    let mut keys = (0..21).map(|_| EvmKey::generate()).collect::<Result<Vec<_>, _>>()?;
+    keys.sort_by_key(EvmKey::address);
+    let signers =
+        keys.iter().map(|key| Signatory { account: AccountId([0; 32]), address: key.address() }).collect();
+    let mandate = Mandate { number: 1, signers, daily_limit: u64::MAX, minimum: 1 };
+    let ledger = [1; 32];
+    let token = TokenContract::deployed(
+        &wallet.node,
+        TokenContract::deploy(&wallet, ledger, &mandate).await?,
+        ledger,
+        &mandate,
+    )
+    .await?;
+    let transfer = &Outbound {
+        id: TransactionId([2; 32]),
+        number: 0,
+        to: EvmAddress([3; 20]),
+        units: 1 << 40,
+        sent_ms: 0,
+        deadline_s: u64::MAX,
+        progress: Progress::Open,
+    };
+    let digest = Message::Mint { committee: 1, transfer }.digest(ledger, &token);
+    let signatures = keys[..15].iter().flat_map(|key| key.sign(&digest)).collect();
+    Ok(TokenContract::open(&wallet.node, &token).await?.mint(&wallet, transfer, signatures).await?.gas)
+}
+
+pub(crate) async fn run(directory: &Path, binary: &Path, report: &mut Report) -> Result<()> {
+    report.at_most("a mint with 15 signatures", mint_gas().await? as f64, 250_000.0, "gas");
+    in_memory(report)?;
+    let mut net = Net::up(directory, binary, 4).await?;
+    on_validators(&mut net, report).await?;
+    Ok(net.devnet.down()?)
+}

@@ -1,0 +1,41 @@
+//! The calls with which a module confines code that users have written.
+
+use std::mem::{replace, take};
+
+use super::{Authority, Context};
+use crate::money;
+
+impl Context<'_, '_> {
+    /// Runs `guest` as if the module's account `name` had sent the transaction. No signer can be debited meanwhile. A
+    /// module that serves a [call](Self::call) may call a third one, as it may for any sender.
+    pub fn as_pot<T>(&mut self, name: &str, guest: impl FnOnce(&mut Self) -> T) -> T {
+        let account = money::pot(self.module, name);
+        let sender = replace(&mut self.sender, account);
+        let authority = replace(&mut self.authority, Authority::Account(account));
+        let pots = take(&mut self.pots);
+        let may_nest = replace(&mut self.may_nest, true);
+        let result = guest(self);
+        self.sender = sender;
+        self.authority = authority;
+        self.pots = pots;
+        self.may_nest = may_nest;
+        result
+    }
+
+    /// Charges `limit`, and runs `guest` with that much work. Returns its result and the work that it used, or `None` if
+    /// a limit was exceeded. Some of its writes may then be missing, so the caller must fail unless it only reads.
+    pub fn prepaid<T>(&mut self, limit: u64, guest: impl FnOnce(&mut Self) -> T) -> Option<(T, u64)> {
+        self.charge(limit).then_some(())?;
+        let paid = self.work.take();
+        let max_work = replace(&mut self.max_work, limit);
+        let result = guest(self);
+        let used = self.work.replace(paid);
+        self.max_work = max_work;
+        (used <= limit).then_some((result, used))
+    }
+
+    /// Returns the work that can still be charged.
+    pub fn work_left(&self) -> u64 {
+        self.max_work.saturating_sub(self.work.get())
+    }
+}

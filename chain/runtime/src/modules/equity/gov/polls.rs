@@ -1,0 +1,119 @@
+//! Votes that a script counts. The ledger supplies the weights and checks the quorum; the script picks the winner.
+
+use super::error::Error;
+use crate::contracts::{self, CODE, approved_script, run_script};
+use crate::modules::prelude::*;
+
+const MAX_OPTIONS: usize = 9;
+/// Maximum length of an option, and of a ballot, in bytes.
+const MAX_TEXT: usize = 64;
+/// A poll with more ballots fails. Rejecting the late ones would favour the early voters.
+const MAX_BALLOTS: usize = 1024;
+/// The work for checking a ballot, on top of loading the script, and the whole limit of a tally.
+const BALLOT_WORK: u64 = 16 << 10;
+const TALLY_WORK: u64 = 1_800_000;
+
+/// The poll of each proposal that names a script, by the proposal's id. Needs protocol 4.
+pub const POLLS: Table<Position, Poll> = Table::new(GOV_MODULE, "polls");
+/// The weight and the text of each ballot, by proposal and order of arrival.
+const BALLOTS: Table<Position, (u64, String)> = Table::new(GOV_MODULE, "poll-ballots");
+/// The place of each voter's ballot in that order.
+const PLACES: Table<(u64, AccountId), u32> = Table::new(GOV_MODULE, "poll-places");
+
+/// A choice among options. The proposal passes if the first option wins.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+pub struct Poll {
+    /// The contract that counts the ballots.
+    pub script: u32,
+    /// The options, which ballots number from 1.
+    pub options: Vec<String>,
+    /// The number of voters so far.
+    pub ballots: u32,
+    /// Their total weight.
+    pub turnout: u64,
+    /// The number of the winning option.
+    pub winner: Option<u8>,
+}
+
+fn ballot_position(proposal: u64, place: u32) -> Position {
+    Position(u128::from(proposal) << 64 | u128::from(place))
+}
+
+pub(super) fn find(context: &Context<'_, '_>, proposal: u64) -> Option<Poll> {
+    (context.protocol() >= 4).then(|| context.get(&POLLS, &Position(proposal.into())))?
+}
+
+pub(super) fn open(
+    context: &mut Context<'_, '_>,
+    proposal: u64,
+    script: u32,
+    options: Vec<String>,
+) -> Outcome {
+    approved_script(context, script)?;
+    let is_valid = (2..=MAX_OPTIONS).contains(&options.len())
+        && std::collections::BTreeSet::from_iter(options.iter().filter(|text| is_text(text, MAX_TEXT))).len()
+            == options.len();
+    require(context, is_valid, "a poll has 2 to 9 different options, of 1 to 64 bytes each")?;
+    context.put(
+        &POLLS,
+        &Position(proposal.into()),
+        &Poll { script, options, ballots: 0, turnout: 0, winner: None },
+    );
+    Ok(())
+}
+
+impl Poll {
+    /// Casts or replaces a ballot.
+    pub(super) fn cast(
+        mut self,
+        context: &mut Context<'_, '_>,
+        proposal: u64,
+        voter: AccountId,
+        weight: u64,
+        ballot: String,
+    ) -> Outcome {
+        require(
+            context,
+            is_text(&ballot, MAX_TEXT),
+            "a ballot has 1 to 64 bytes, without control characters",
+        )?;
+        let script = approved_script(context, self.script)?;
+        let size = context.get(&CODE, &script.code).map_or(0, |code| code.len() as u64);
+        let limit = add(script.load_work, add(size, BALLOT_WORK)?)?;
+        run_script(context, &script, "ballot", &[self.options.len().to_string(), ballot.clone()], limit)?;
+        let place = context.get(&PLACES, &(proposal, voter)).unwrap_or(self.ballots);
+        let at = ballot_position(proposal, place);
+        let earlier = context.get(&BALLOTS, &at).map_or(0, |(weight, _)| weight);
+        self.ballots = self.ballots.max(place.saturating_add(1));
+        self.turnout = add(self.turnout.saturating_sub(earlier), weight)?;
+        context.put(&PLACES, &(proposal, voter), &place);
+        context.put(&BALLOTS, &at, &(weight, ballot));
+        context.put(&POLLS, &Position(proposal.into()), &self);
+        Ok(())
+    }
+
+    /// Has the script pick the winner, and returns whether that is the first option. A failure changes nothing.
+    pub(super) fn count(
+        mut self,
+        context: &mut Context<'_, '_>,
+        proposal: u64,
+        quorum: u64,
+    ) -> Outcome<bool> {
+        let script = approved_script(context, self.script)?;
+        if self.turnout < quorum {
+            return Ok(false);
+        }
+        ensure(self.ballots as usize <= MAX_BALLOTS, Error::TooManyBallots)?;
+        let range = ballot_position(proposal, 0).0..=ballot_position(proposal, u32::MAX).0;
+        let ballots = context.scan(&BALLOTS, range, self.ballots as usize);
+        let mut arguments = vec![self.options.len().to_string()];
+        arguments.extend(ballots.iter().map(|(_, (weight, ballot))| format!("{weight} {ballot}")));
+        let winner = run_script(context, &script, "tally", &arguments, TALLY_WORK)?.parse::<u8>().ok();
+        let winner = winner
+            .filter(|number| usize::from(*number) <= self.options.len())
+            .ok_or(contracts::Error::Trapped)?;
+        self.winner = (winner > 0).then_some(winner);
+        context.put(&POLLS, &Position(proposal.into()), &self);
+        Ok(winner == 1)
+    }
+}

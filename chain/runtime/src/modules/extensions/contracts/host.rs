@@ -1,0 +1,181 @@
+//! The host functions. They run with the contract's account as the only authority.
+
+use wmall_ledger::SYMBOLS;
+use wmall_wasm::{Function, Host, Program, Stop};
+
+use super::action::{Event, Funds, NAME};
+use super::error::Error;
+use super::state::{Contract, SLOTS, Slot, slot_position};
+use crate::modules::prelude::*;
+use crate::points::{self, Change, Customer, Entry};
+use crate::settlement::move_cover;
+
+const MAX_KEY: usize = 192;
+const MAX_VALUE: usize = 1024;
+const MAX_TOPIC: usize = 32;
+/// The work of reading a key that the contract chooses, which may need the disk, and of writing one, which changes the
+/// state's trie. The ledger's usual charges come on top.
+const READ_WORK: u64 = 256;
+const WRITE_WORK: u64 = 512;
+const ADDRESS_WORK: u64 = 64;
+
+struct Ledger<'a, 'b, 'c> {
+    context: &'a mut Context<'b, 'c>,
+    contract: &'a Contract,
+    caller: AccountId,
+    input: &'a str,
+    funds: Option<Funds>,
+    has_seen_funds: bool,
+    /// The output so far, or the failure of a host function.
+    outcome: Outcome<String>,
+}
+
+/// Pays from the sender's account. Bought points keep their cover.
+pub(super) fn transfer(context: &mut Context<'_, '_>, to: AccountId, asset: AssetId, units: u64) -> Outcome {
+    let from = context.sender;
+    pay(context, &from, &to, asset, units)?;
+    move_cover(context, asset, from, Some(to), units)
+}
+
+fn parse_units(text: &str) -> Outcome<u64> {
+    text.parse().map_err(|_| Error::Trapped.into())
+}
+
+impl Ledger<'_, '_, '_> {
+    fn account(&self, address: &str) -> Outcome<AccountId> {
+        self.context.charge(ADDRESS_WORK);
+        address
+            .parse()
+            .map_err(|_| Error::Rejected { reason: format!("{address:?} is not an address") }.into())
+    }
+
+    fn asset(&self, symbol: &str) -> Outcome<AssetId> {
+        self.context.get(&SYMBOLS, &symbol.into()).ok_or(Code::UnknownAsset.into())
+    }
+
+    fn slot(&mut self, key: &str) -> Outcome<(Position, Option<Slot>)> {
+        require(self.context, is_text(key, MAX_KEY), "a contract's key has 1 to 192 bytes")?;
+        self.context.charge(READ_WORK);
+        let at = slot_position(self.contract.id, key);
+        let slot = self.context.get(&SLOTS, &at);
+        require(
+            self.context,
+            slot.as_ref().is_none_or(|slot| slot.key == key),
+            "the key's hash collides with another's",
+        )?;
+        Ok((at, slot))
+    }
+
+    fn read(&mut self, function: Function, fields: &[&str]) -> Outcome<String> {
+        Ok(match (function, fields) {
+            (Function::Input, [""]) => self.input.into(),
+            (Function::Caller, [""]) => self.caller.address(),
+            (Function::Owner, [""]) => self.contract.owner.address(),
+            (Function::Address, [""]) => self.context.sender.address(),
+            (Function::Address, [text]) => self.account(text)?.address(),
+            (Function::Time, [""]) => self.context.time.0.to_string(),
+            (Function::Funds, [symbol]) => {
+                let asset = self.asset(symbol)?;
+                let funds = self.funds.filter(|funds| funds.asset == asset);
+                self.has_seen_funds |= funds.is_some();
+                funds.map_or(0, |funds| funds.units).to_string()
+            }
+            (Function::Balance, [symbol]) => {
+                self.context.holding(&self.context.sender, self.asset(symbol)?).balance.to_string()
+            }
+            (Function::Get, [key]) => self.slot(key)?.1.map(|slot| slot.value).unwrap_or_default(),
+            _ => return Err(Error::Trapped.into()),
+        })
+    }
+
+    fn respond(&mut self, function: Function, fields: &[&str]) -> Outcome<String> {
+        let contract = self.contract.id;
+        match (function, fields) {
+            (Function::Output, &[text]) => self.outcome = Ok(text.into()),
+            (Function::Fail, &[reason]) => return Err(Error::Rejected { reason: reason.into() }.into()),
+            (Function::Set, &[key, value]) => {
+                require(
+                    self.context,
+                    value.len() <= MAX_VALUE,
+                    "a contract's value has at most 1,024 bytes",
+                )?;
+                let (at, _) = self.slot(key)?;
+                self.context.charge(WRITE_WORK);
+                match value {
+                    "" => self.context.delete(&SLOTS, &at),
+                    _ => self.context.put(&SLOTS, &at, &Slot { key: key.into(), value: value.into() }),
+                }
+            }
+            (Function::Pay, [to, symbol, units]) => {
+                let to = self.account(to)?;
+                let asset = self.asset(symbol)?;
+                transfer(self.context, to, asset, parse_units(units)?)?;
+            }
+            (Function::Award, [merchant, customer, units, reference]) => {
+                let merchant = self.account(merchant)?;
+                let change = Change::Award {
+                    customer: Customer::Account(self.account(customer)?),
+                    units: parse_units(units)?,
+                };
+                let entry = Entry { reference: format!("contract-{contract}/{reference}"), change };
+                points::record_for_contract(self.context, &merchant, &entry)?;
+            }
+            (Function::Emit, &[topic, text]) => {
+                require(self.context, is_text(topic, MAX_TOPIC), "an event's topic has 1 to 32 bytes")?;
+                emit(
+                    self.context,
+                    NAME,
+                    &Event::Emitted {
+                        contract,
+                        owner: self.contract.owner,
+                        topic: topic.into(),
+                        text: text.into(),
+                    },
+                );
+            }
+            _ => return self.read(function, fields),
+        }
+        Ok(String::new())
+    }
+}
+
+impl Host for Ledger<'_, '_, '_> {
+    fn charge(&mut self, work: u64) -> Result<u64, Stop> {
+        self.context.charge(work).then(|| self.context.work_left()).ok_or(Stop)
+    }
+
+    fn call(&mut self, function: Function, fields: &[&str]) -> Result<String, Stop> {
+        self.respond(function, fields).map_err(|failure| {
+            self.outcome = Err(failure);
+            Stop
+        })
+    }
+}
+
+/// Runs a method for the sender, and returns its output. The contract's account already has the funds.
+pub(super) fn run(
+    context: &mut Context<'_, '_>,
+    contract: &Contract,
+    program: &Program,
+    method: Option<&str>,
+    input: &str,
+    funds: Option<Funds>,
+) -> Outcome<String> {
+    let caller = context.sender;
+    context.as_pot(&contract.id.to_string(), |context| {
+        let mut ledger = Ledger {
+            context,
+            contract,
+            caller,
+            input,
+            funds,
+            has_seen_funds: false,
+            outcome: Ok(String::new()),
+        };
+        let has_returned = program.run(method, &mut ledger).result.is_ok();
+        let output = ledger.outcome?;
+        ensure(has_returned, Error::Trapped)?;
+        // Otherwise a payment in the wrong asset, or to the wrong method, would be lost.
+        ensure(funds.is_none() || ledger.has_seen_funds, Error::UnwantedFunds).map(|()| output)
+    })
+}

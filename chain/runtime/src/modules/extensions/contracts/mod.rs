@@ -1,0 +1,96 @@
+//! The contracts module: WebAssembly that members deploy, each with its own keys and one account.
+
+mod action;
+mod error;
+mod execute;
+mod host;
+mod query;
+mod state;
+
+pub use wmall_wasm::MAX_CODE;
+
+use self::action::NAME;
+pub use self::action::{Act, Call, Event, Funds};
+pub(crate) use self::error::Error;
+pub(crate) use self::execute::{approved_script, run_script};
+pub use self::query::Trial;
+pub use self::state::{CODE, CONTRACTS, Contract, MAX_LIMIT, SLOTS, Slot, account_of, slot_position};
+use crate::modules::prelude::*;
+
+pub(crate) struct Contracts;
+
+impl Module for Contracts {
+    const NUMBER: u16 = CONTRACTS_MODULE;
+    const NAME: &'static str = NAME;
+    const SINCE: u16 = 4;
+    const ERRORS: &'static [ResultCode] = Error::ALL;
+    const HAS_DECISIONS: bool = true;
+    const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&CONTRACTS, &CODE];
+
+    type Act = Act;
+    type Due = NoDue;
+    type Event = Event;
+    type Query = query::Query;
+    type Section = NoSection;
+
+    fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
+        ensure(act.electorate().is_none() || context.sender == wmall_ledger::council(), Code::NotCouncil)?;
+        match act {
+            Act::Deploy { name, code, arguments } => execute::deploy(context, name, code, &arguments),
+            Act::Call { call, limit, reference } => execute::call_once(context, &call, limit, &reference),
+            Act::SetEnabled { contract, is_enabled } => {
+                Contract { is_enabled, ..Contract::load(context, contract)? }.save(context);
+                Ok(())
+            }
+            Act::SetApproved { contract, is_approved } => {
+                let contract = Contract::load(context, contract)?;
+                ensure(contract.is_script, Error::NotScript)?;
+                Contract { is_approved, ..contract }.save(context);
+                Ok(())
+            }
+        }
+    }
+
+    fn declared_work(payload: &[u8]) -> u64 {
+        match decode(payload) {
+            Ok(Act::Deploy { code, .. }) => execute::deployment_work(&code),
+            Ok(Act::Call { limit, .. }) => execute::call_work(limit),
+            _ => 0,
+        }
+    }
+
+    /// Only auditors get a proof of absence, because it can contain a slot of another contract or customer.
+    fn readers(key: &Key, state: Reader<'_>) -> Read<Vec<Audience>> {
+        let Some(at) = SLOTS.position_of(key) else { return Ok(Vec::new()) };
+        let Some(slot) = state.get(&SLOTS, &at)? else { return Ok(Vec::new()) };
+        let owner = state.get(&CONTRACTS, &group_of(at))?.map(|contract| contract.owner);
+        let named = slot.key.split('/').filter_map(|part| part.parse().ok());
+        Ok(owner.into_iter().chain(named).map(Audience::Account).collect())
+    }
+
+    fn event_readers(data: &[u8]) -> Vec<AccountId> {
+        let Ok(Event::Emitted { contract, owner, .. }) = decode(data) else { return Vec::new() };
+        vec![owner, account_of(contract)]
+    }
+
+    fn describe_event(event: Event) -> Option<Message> {
+        Some(match event {
+            Event::Deployed { contract } => {
+                message!(
+                    "Contract {contract} has the account {account}",
+                    contract,
+                    account = account_of(contract)
+                )
+            }
+            Event::Emitted { contract, topic, text, .. } => {
+                message!("Contract {contract} reports {topic}: {text}", contract, topic, text)
+            }
+            Event::Returned { output, work } if output.is_empty() => {
+                message!("The call used {work} work", work)
+            }
+            Event::Returned { output, work } => {
+                message!("The call used {work} work, and returned: {output}", work, output)
+            }
+        })
+    }
+}

@@ -1,0 +1,130 @@
+//! The EVM module: WMALL that is locked for an ERC-20 token, and the stablecoin vaults of payment gateways.
+//!
+//! Execution never reads the EVM chain. It counts the statements of a voted committee, and stores their signatures for
+//! any relay. docs/design/evm.md describes the protocol.
+
+mod action;
+mod address;
+mod committee;
+mod error;
+mod health;
+mod query;
+mod state;
+mod transfers;
+
+pub use self::action::Act;
+pub use self::address::{EvmAddress, keccak, payee_in, withdrawal_reference};
+use self::error::Error;
+pub use self::health::{REPORT_EVERY_MS, problems};
+pub use self::query::{OpenTransfer, Overview};
+pub use self::state::{
+    Attestation, BRIDGE, BURNS, Bridge, Burn, MAX_ATTESTATIONS, Mandate, Matter, Outbound, Progress,
+    Signatory, TRANSFERS, Token, VAULTS, Vault, Vote, quorum,
+};
+use self::state::{LOCKED, OPEN, REPORTS};
+use crate::members::{self, Role};
+use crate::modules::prelude::*;
+use crate::payments::once;
+use crate::reserve::PAYOUT_COUNTS;
+use crate::wmall::WMALL;
+
+pub(crate) struct Evm;
+
+fn open_vault(context: &mut Context<'_, '_>, evm_chain: u64, address: EvmAddress) -> Outcome {
+    let gateway = members::active(context, &context.sender, Role::Gateway)?;
+    let at = Position(gateway.id.into());
+    // A second vault would not know which payouts the first has made.
+    ensure(context.get(&VAULTS, &at).is_none(), Error::HasVault)?;
+    let first_payout = context.get(&PAYOUT_COUNTS, &gateway.id).unwrap_or(0);
+    context.put(
+        &VAULTS,
+        &at,
+        &Vault { gateway: gateway.account, member: gateway.id, evm_chain, address, first_payout },
+    );
+    Ok(())
+}
+
+fn report(context: &mut Context<'_, '_>, is_healthy: bool) -> Outcome {
+    let sender = context.sender;
+    let is_signer =
+        context.get(&BRIDGE, &()).is_some_and(|bridge| bridge.mandates().any(|mandate| mandate.has(&sender)));
+    let vault = members::member(context, &sender)
+        .ok()
+        .and_then(|member| context.get(&VAULTS, &Position(member.id.into())));
+    ensure(is_signer || vault.is_some(), Error::NotSigner)?;
+    context.put(&REPORTS, &sender, &(context.time.0, is_healthy));
+    Ok(())
+}
+
+impl Module for Evm {
+    const NUMBER: u16 = EVM_MODULE;
+    const NAME: &'static str = "evm";
+    const SINCE: u16 = 4;
+    const ERRORS: &'static [ResultCode] = Error::ALL;
+    const HAS_DECISIONS: bool = true;
+    const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&BRIDGE, &TRANSFERS, &BURNS, &VAULTS];
+
+    type Act = Act;
+    /// Releases the burns that have waited for a new day.
+    type Due = ();
+    type Event = ();
+    type Query = query::Query;
+    type Section = NoSection;
+
+    fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
+        ensure(act.electorate().is_none() || context.sender == wmall_ledger::council(), Code::NotCouncil)?;
+        match act {
+            Act::Appoint { token, mandate } => committee::appoint(context, token, mandate),
+            Act::Halt { is_halted } => transfers::update(context, |_, bridge| {
+                bridge.is_halted = is_halted;
+                Ok(())
+            }),
+            Act::Send { to, units, timeout_s, ref reference } => {
+                once(context, reference, &act.body(), |context| {
+                    transfers::send(context, to, units, timeout_s)
+                })
+            }
+            Act::Attest(all) => {
+                transfers::update(context, |context, bridge| committee::attest(context, bridge, all))
+            }
+            Act::Cover { units } => {
+                transfers::update(context, |context, bridge| transfers::cover(context, bridge, units))
+            }
+            Act::Pause => transfers::update(context, committee::pause),
+            Act::Report { is_healthy } => report(context, is_healthy),
+            Act::OpenVault { evm_chain, address } => open_vault(context, evm_chain, address),
+        }
+    }
+
+    fn run_due((): (), context: &mut Context<'_, '_>) -> Outcome {
+        transfers::update(context, |_, _| Ok(()))
+    }
+
+    /// A successor can lack the last transfers of its predecessor, so the council must compare both sides first.
+    fn launch(
+        _: NoSection,
+        _: &wmall_ledger::Genesis,
+        launch: &mut wmall_ledger::Launch<'_>,
+    ) -> Result<(), wmall_ledger::BadGenesis> {
+        launch.run(EVM_MODULE, |context| {
+            if let Some(bridge) = context.get(&BRIDGE, &()) {
+                context.put(&BRIDGE, &(), &Bridge { is_halted: true, ..bridge });
+            }
+            Ok(())
+        })
+    }
+
+    fn broken_invariant(state: Reader<'_>) -> Read<Option<String>> {
+        let Some((bridge, wmall)) = state.get(&BRIDGE, &())?.zip(state.get(&WMALL, &())?) else {
+            return Ok(None);
+        };
+        let open = all(state, &OPEN)?
+            .into_iter()
+            .map(|(id, _)| state.get(&TRANSFERS, &id))
+            .collect::<Read<Vec<_>>>()?;
+        let holds = sum(open.iter().flatten().map(|transfer| transfer.units)) == bridge.pending.into()
+            && bridge.released <= bridge.minted
+            && balance(state, &pot(EVM_MODULE, LOCKED), wmall)? >= bridge.locked().into();
+        Ok((!holds).then(|| "the transfers do not add up, or are not covered".into()))
+    }
+}

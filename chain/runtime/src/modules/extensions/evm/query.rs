@@ -1,0 +1,79 @@
+//! Queries of the EVM module.
+
+use super::health::problems;
+use super::state::{
+    BRIDGE, Bridge, MAX_ATTESTATIONS, Matter, OPEN, Outbound, TRANSFERS, VAULTS, VOTES, Vault, Vote,
+};
+use crate::modules::prelude::*;
+
+/// The bridge and the vaults.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "EvmOverview")]
+#[non_exhaustive]
+pub struct Overview {
+    /// The bridge, if there is one.
+    pub bridge: Option<Bridge>,
+    /// The first 256 vaults.
+    pub vaults: Vec<Vault>,
+    /// The problems that need an operator.
+    pub problems: Vec<String>,
+}
+
+/// A transfer that is neither confirmed as minted nor refunded.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct OpenTransfer {
+    /// The transfer.
+    pub transfer: Outbound,
+    /// Its approvals, and the attestations of its outcome.
+    pub votes: Vec<Vote>,
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+#[schemars(rename = "EvmQuery")]
+pub(crate) enum Query {
+    /// The bridge, the vaults, and their problems at a time.
+    Overview { at_ms: u64 },
+    /// Up to 32 open transfers, starting at a number.
+    Open { from: u64 },
+    /// The votes on an undecided matter.
+    Votes(Matter),
+}
+
+#[derive(Serialize, JsonSchema)]
+#[serde(untagged)]
+#[schemars(rename = "EvmResponse")]
+pub(crate) enum Response {
+    Overview(Box<Overview>),
+    Open(Vec<OpenTransfer>),
+    Votes(Vec<Vote>),
+}
+
+impl ModuleQuery for Query {
+    type Response = Response;
+
+    fn audience(&self) -> Audience {
+        Audience::Everyone
+    }
+
+    fn run(self, state: Reader<'_>) -> Read<Response> {
+        let votes = |matter| state.get(&VOTES, &matter).map(Option::unwrap_or_default);
+        Ok(match self {
+            Self::Overview { at_ms } => Response::Overview(Box::new(Overview {
+                bridge: state.get(&BRIDGE, &())?,
+                vaults: page(state, &VAULTS, 0..=u32::MAX.into(), PAGE)?,
+                problems: problems(state, at_ms)?,
+            })),
+            Self::Open { from } => {
+                let mut open = Vec::new();
+                for (id, _) in page(state, &OPEN, from.into()..=u64::MAX.into(), MAX_ATTESTATIONS)? {
+                    let votes = [votes(Matter::Approval(id))?, votes(Matter::Outcome(id))?].concat();
+                    open.extend(state.get(&TRANSFERS, &id)?.map(|transfer| OpenTransfer { transfer, votes }));
+                }
+                Response::Open(open)
+            }
+            Self::Votes(matter) => Response::Votes(votes(matter)?),
+        })
+    }
+}

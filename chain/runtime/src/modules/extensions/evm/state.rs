@@ -1,0 +1,314 @@
+//! Tables and limits of the EVM module.
+
+use super::address::EvmAddress;
+use crate::modules::prelude::*;
+
+/// Maximum number of attestations in one action, and of burns that can be attested ahead of an unconfirmed one.
+pub const MAX_ATTESTATIONS: usize = 32;
+/// The account that has the WMALL behind the token.
+pub(super) const LOCKED: &str = "locked";
+
+/// The bridge, once the council has appointed a committee.
+pub const BRIDGE: Table<(), Bridge> = Table::new(EVM_MODULE, "bridge");
+/// All transfers to the EVM chain, by their transaction.
+pub const TRANSFERS: Table<TransactionId, Outbound> = Table::new(EVM_MODULE, "transfers");
+/// The confirmed burns, by the token's number for them.
+pub const BURNS: Table<u64, Burn> = Table::new(EVM_MODULE, "burns");
+/// The stablecoin vaults, by the member id of their gateway.
+pub const VAULTS: Table<Position, Vault> = Table::new(EVM_MODULE, "vaults");
+/// The id and the sender of each open transfer, by its number.
+pub(super) const OPEN: Table<Position, (TransactionId, AccountId)> = Table::new(EVM_MODULE, "open");
+/// The time at which each burn that is not fully released was confirmed, by its number.
+pub(super) const WAITING: Table<Position, u64> = Table::new(EVM_MODULE, "waiting");
+pub(super) const VOTES: Table<Matter, Vec<Vote>> = Table::new(EVM_MODULE, "votes");
+/// The time of each signer's and vault gateway's last report, and whether it was healthy.
+pub(super) const REPORTS: Table<AccountId, (u64, bool)> = Table::new(EVM_MODULE, "reports");
+
+/// Returns how many of this many signers decide: more than two thirds.
+pub fn quorum(signers: usize) -> usize {
+    (signers.saturating_mul(2) / 3).saturating_add(1)
+}
+
+/// The ERC-20 contract.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "EvmToken")]
+pub struct Token {
+    /// The EVM chain's id.
+    pub evm_chain: u64,
+    /// The contract's address.
+    pub address: EvmAddress,
+    /// The hash of the transaction that created it, by which the first signers check its code.
+    #[serde(with = "Hexadecimal")]
+    pub deployment: [u8; 32],
+}
+
+/// A member of the committee.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+pub struct Signatory {
+    /// The account with which it attests.
+    pub account: AccountId,
+    /// The address of the key with which it signs for the token.
+    pub address: EvmAddress,
+}
+
+/// A committee and its limits. Both chains have the same one.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+pub struct Mandate {
+    /// Its number, from 1.
+    pub number: u64,
+    /// The signers, in ascending order of their addresses.
+    pub signers: Vec<Signatory>,
+    /// The units that can move in each direction per UTC day.
+    #[serde(with = "Decimal")]
+    pub daily_limit: u64,
+    /// The units of the smallest transfer.
+    #[serde(with = "Decimal")]
+    pub minimum: u64,
+}
+
+impl Mandate {
+    /// Whether an account is a signer's.
+    pub fn has(&self, account: &AccountId) -> bool {
+        self.signers.iter().any(|signer| signer.account == *account)
+    }
+}
+
+/// The ledger's side of the bridge. Amounts are in units of WMALL.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "EvmBridge")]
+pub struct Bridge {
+    /// The chain id in the signed messages. A successor chain keeps it.
+    #[serde(with = "Hexadecimal")]
+    pub ledger: [u8; 32],
+    /// The token.
+    pub token: Token,
+    /// The committee in office.
+    pub mandate: Option<Mandate>,
+    /// The committee that the council has appointed, until it has seen the token accept it.
+    pub next: Option<Mandate>,
+    /// The time of the last appointment, in milliseconds since the Unix epoch.
+    pub appointed_ms: u64,
+    /// The signer that has paused the bridge.
+    pub paused_by: Option<AccountId>,
+    /// The number of pauses so far.
+    pub pauses: u64,
+    /// Whether the council has stopped the bridge.
+    pub is_halted: bool,
+    /// The number of transfers so far.
+    pub transfers: u64,
+    /// The first burn that is not confirmed.
+    pub next_burn: u64,
+    /// The sum of the open transfers.
+    #[serde(with = "Decimal")]
+    pub pending: u64,
+    /// The sum of all confirmed mints, and of those that were covered later.
+    #[serde(with = "Decimal")]
+    pub minted: u64,
+    /// The sum of all releases.
+    #[serde(with = "Decimal")]
+    pub released: u64,
+    /// The day of the next two sums, counted from the Unix epoch.
+    pub day: u64,
+    /// That day's transfers, less those that were refunded.
+    #[serde(with = "Decimal")]
+    pub sent_today: u64,
+    /// That day's releases.
+    #[serde(with = "Decimal")]
+    pub released_today: u64,
+}
+
+impl Bridge {
+    /// Returns its state in words.
+    pub fn state(&self) -> &'static str {
+        match self {
+            Self { is_halted: true, .. } => "halted",
+            Self { mandate: None, .. } => "unconfirmed",
+            Self { paused_by: Some(_), .. } => "paused",
+            _ => "open",
+        }
+    }
+
+    /// Returns the time until which the token accepts the next committee, in seconds since the Unix epoch.
+    pub fn handover_deadline_s(&self) -> u64 {
+        (self.appointed_ms / 1000).saturating_add(7 * DAY_S)
+    }
+
+    /// Returns the WMALL that backs the token and the open transfers.
+    pub fn locked(&self) -> u64 {
+        self.minted.saturating_sub(self.released).saturating_add(self.pending)
+    }
+
+    /// Returns the committee in office, unless the bridge is paused or halted.
+    pub fn open_mandate(&self) -> Option<&Mandate> {
+        self.mandate.as_ref().filter(|_| self.paused_by.is_none() && !self.is_halted)
+    }
+
+    /// Returns the committee in office, and then the next one.
+    pub fn mandates(&self) -> impl Iterator<Item = &Mandate> {
+        self.mandate.iter().chain(&self.next)
+    }
+}
+
+/// The state of a transfer to the EVM chain.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(rename = "EvmProgress")]
+pub enum Progress {
+    /// The WMALL is locked.
+    Open,
+    /// A finalized block has the mint.
+    Minted,
+    /// A finalized block past the deadline had no mint, and the sender has the WMALL again.
+    Refunded,
+}
+
+/// A transfer to the EVM chain. It is public there, so it does not name its sender.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "EvmTransfer")]
+pub struct Outbound {
+    /// The transaction that sent it.
+    pub id: TransactionId,
+    /// Its place among all transfers, from 0.
+    pub number: u64,
+    /// The recipient.
+    pub to: EvmAddress,
+    /// The units of WMALL.
+    #[serde(with = "Decimal")]
+    pub units: u64,
+    /// The time at which it was sent, in milliseconds since the Unix epoch.
+    pub sent_ms: u64,
+    /// The latest time of an EVM block that can mint it, in seconds since the Unix epoch.
+    pub deadline_s: u64,
+    /// Its state.
+    pub progress: Progress,
+}
+
+/// Tokens that were burnt for an account.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "EvmBurn")]
+pub struct Burn {
+    /// The recipient.
+    pub to: AccountId,
+    /// The units of WMALL.
+    #[serde(with = "Decimal")]
+    pub units: u64,
+    /// The part that the recipient has received.
+    #[serde(with = "Decimal")]
+    pub released: u64,
+}
+
+/// A signer's statement. Facts are from a finalized EVM block. The token verifies the signatures, and the ledger does not.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(rename = "EvmAttestation")]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "the variants' descriptions cover their fields")]
+pub enum Attestation {
+    /// The signature that lets the token mint a transfer.
+    Approve {
+        transfer: TransactionId,
+        #[serde(with = "Base64")]
+        signature: Vec<u8>,
+    },
+    /// The transfer is minted.
+    Minted { transfer: TransactionId },
+    /// The transfer is not minted in this block, whose time is past the deadline.
+    Expired { transfer: TransactionId, block: u64, time_s: u64 },
+    /// Tokens were burnt.
+    Burnt {
+        number: u64,
+        to: AccountId,
+        #[serde(with = "Decimal")]
+        units: u64,
+    },
+    /// The signature of an old or a new signer for the next committee.
+    Endorse {
+        #[serde(with = "Base64")]
+        signature: Vec<u8>,
+    },
+    /// The token has the next committee.
+    Installed { token: Token, mandate: Mandate },
+    /// Agrees to end this pause of the ledger's side, with the signature that ends the token's pause.
+    Resume {
+        pause: u64,
+        #[serde(with = "Base64")]
+        signature: Vec<u8>,
+    },
+}
+
+/// A question on which each signer has one vote.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(rename = "EvmMatter")]
+#[non_exhaustive]
+pub enum Matter {
+    /// The signatures for a mint.
+    Approval(TransactionId),
+    /// Whether a transfer was minted or has expired.
+    Outcome(TransactionId),
+    /// The recipient and the amount of a burn.
+    Burn(u64),
+    /// The signatures for the next committee.
+    Handover,
+    /// Whether the token has the next committee.
+    Installation,
+    /// The end of a pause.
+    Resumption,
+}
+
+impl Attestation {
+    /// Returns the question that the attestation answers.
+    pub fn matter(&self) -> Matter {
+        match *self {
+            Self::Approve { transfer, .. } => Matter::Approval(transfer),
+            Self::Minted { transfer } | Self::Expired { transfer, .. } => Matter::Outcome(transfer),
+            Self::Burnt { number, .. } => Matter::Burn(number),
+            Self::Endorse { .. } => Matter::Handover,
+            Self::Installed { .. } => Matter::Installation,
+            Self::Resume { .. } => Matter::Resumption,
+        }
+    }
+
+    /// Returns the signature for the token, if there is one.
+    pub fn signature(&self) -> Option<&[u8]> {
+        match self {
+            Self::Approve { signature, .. }
+            | Self::Endorse { signature }
+            | Self::Resume { signature, .. } => Some(signature),
+            _ => None,
+        }
+    }
+
+    /// Whether two attestations on one matter say the same. Signers can see an expiry in different blocks.
+    pub fn agrees_with(&self, other: &Self) -> bool {
+        self == other || matches!((self, other), (Self::Expired { .. }, Self::Expired { .. }))
+    }
+}
+
+/// An attestation and its author.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "EvmVote")]
+pub struct Vote {
+    /// The signer's account.
+    pub signer: AccountId,
+    /// The number of its committee then. It votes again on a new one, whose quorum can be smaller.
+    pub committee: u64,
+    /// Its latest attestation on the matter.
+    pub attestation: Attestation,
+}
+
+/// The contract in which a payment gateway keeps its stablecoins.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "EvmVault")]
+pub struct Vault {
+    /// The gateway's account.
+    pub gateway: AccountId,
+    /// The gateway's member id.
+    pub member: u32,
+    /// The EVM chain's id.
+    pub evm_chain: u64,
+    /// The contract's address.
+    pub address: EvmAddress,
+    /// The first of the gateway's [payouts](crate::reserve::PAYOUTS) that the vault makes.
+    pub first_payout: u64,
+}

@@ -1,0 +1,174 @@
+//! Injects the counters into one function.
+//!
+//! An instruction can run again only after a call or a branch to a loop. A function therefore pays on entry for all its
+//! instructions outside loops, and a loop pays likewise in each iteration. A branch that is not taken costs its steps
+//! too, but the code grows very little.
+
+use wasm_encoder::{BlockType, Encode, InstructionSink};
+use wasmparser::{FuncValidator, FunctionBody, Operator, ValidatorResources};
+
+use crate::limits::{FRAME, InvalidCode, MAX_STACK, PAGE_STEPS, at_most};
+
+/// The steps of the injected instructions.
+const ENTRY_STEPS: u64 = 32;
+const LOOP_STEPS: u64 = 8;
+
+/// The indexes of the injected globals, and the module's limit of memory.
+#[derive(Clone, Copy)]
+pub(crate) struct Counters {
+    /// The steps that are left.
+    pub(crate) steps: u32,
+    pub(crate) stack: u32,
+    /// Holds an operand while it is charged.
+    pub(crate) operand: u32,
+    pub(crate) max_pages: u64,
+}
+
+/// Instructions to insert at an offset.
+enum Edit {
+    /// Charges the region with this index.
+    Charge(usize),
+    Bulk,
+    Grow,
+    Leave,
+}
+
+fn steps_of(operator: &Operator<'_>) -> Result<u64, InvalidCode> {
+    use Operator::*;
+    Ok(match operator {
+        MemoryInit { .. } | DataDrop { .. } | TableInit { .. } | TableCopy { .. } | ElemDrop { .. } => {
+            return Err(InvalidCode::Unsupported("passive segments or table instructions"));
+        }
+        MemoryGrow { .. } | MemoryCopy { .. } | MemoryFill { .. } => 32,
+        CallIndirect { .. } => 16,
+        I32DivS | I32DivU | I32RemS | I32RemU | I64DivS | I64DivU | I64RemS | I64RemU | BrTable { .. } => 4,
+        // A load can miss the processor's cache.
+        I32Load { .. }
+        | I32Load8S { .. }
+        | I32Load8U { .. }
+        | I32Load16S { .. }
+        | I32Load16U { .. }
+        | I64Load { .. }
+        | I64Load8S { .. }
+        | I64Load8U { .. }
+        | I64Load16S { .. }
+        | I64Load16U { .. }
+        | I64Load32S { .. }
+        | I64Load32U { .. } => 4,
+        _ => 1,
+    })
+}
+
+fn trap_if(code: &mut InstructionSink<'_>) {
+    code.if_(BlockType::Empty).unreachable().end();
+}
+
+impl Counters {
+    /// Subtracts the operand from the counter's value below it.
+    fn deduct(self, code: &mut InstructionSink<'_>) {
+        trap_if(code.i64_sub().global_set(self.steps).global_get(self.steps).i64_const(0).i64_lt_s());
+    }
+
+    fn charge(self, code: &mut InstructionSink<'_>, steps: u64) {
+        self.deduct(code.global_get(self.steps).i64_const(steps as i64));
+    }
+
+    fn move_stack(self, code: &mut InstructionSink<'_>, by: i32) {
+        code.global_get(self.stack).i32_const(by).i32_add().global_set(self.stack);
+    }
+
+    fn charge_length(self, code: &mut InstructionSink<'_>) {
+        code.global_set(self.operand).global_get(self.operand);
+        self.deduct(
+            code.global_get(self.steps).global_get(self.operand).i64_extend_i32_u().i64_const(3).i64_shr_u(),
+        );
+    }
+
+    /// Traps at the limit, so that a contract never sees an allocation fail.
+    fn charge_pages(self, code: &mut InstructionSink<'_>) {
+        code.global_set(self.operand).global_get(self.operand);
+        trap_if(
+            code.global_get(self.operand)
+                .i32_const(self.max_pages as i32)
+                .memory_size(0)
+                .i32_sub()
+                .i32_gt_u(),
+        );
+        code.global_get(self.steps).global_get(self.operand).i64_extend_i32_u();
+        self.deduct(code.i64_const(PAGE_STEPS as i64).i64_mul());
+    }
+
+    /// Validates a function of `module`, and appends it to `out` with its counters. Returns the size of its frame.
+    pub(crate) fn inject(
+        self,
+        module: &[u8],
+        body: &FunctionBody<'_>,
+        mut validator: FuncValidator<ValidatorResources>,
+        result: BlockType,
+        out: &mut Vec<u8>,
+    ) -> Result<u32, InvalidCode> {
+        for group in body.get_locals_reader()? {
+            let (count, kind) = group?;
+            at_most(count.saturating_add(validator.len_locals()), 128, "locals in a function")?;
+            validator.define_locals(body.range().start, count, kind)?;
+        }
+        let mut reader = body.get_operators_reader()?;
+        let mut copied = reader.original_position();
+        // The steps of the function and of each loop, and the region that each open block belongs to.
+        let mut regions = vec![ENTRY_STEPS + u64::from(validator.len_locals())];
+        let mut open = Vec::new();
+        let mut edits = Vec::new();
+        let mut height = 0;
+        while !reader.eof() {
+            let (operator, offset) = reader.read_with_offset()?;
+            // The validator lets some conversions pass in unreachable code.
+            if matches!(module[offset], 0xa8..=0xab | 0xae..=0xbf) {
+                return Err(InvalidCode::Unsupported("floats"));
+            }
+            validator.op(offset, &operator)?;
+            height = height.max(validator.operand_stack_height());
+            at_most(height, 64, "operands on the stack")?;
+            at_most(open.len(), 128, "nested blocks")?;
+            let region = open.last().copied().unwrap_or(0);
+            regions[region] += steps_of(&operator)?;
+            match operator {
+                Operator::Block { .. } | Operator::If { .. } => open.push(region),
+                Operator::Loop { .. } => {
+                    edits.push((reader.original_position(), Edit::Charge(regions.len())));
+                    open.push(regions.len());
+                    regions.push(LOOP_STEPS);
+                }
+                Operator::End => drop(open.pop()),
+                Operator::Return => edits.push((offset, Edit::Leave)),
+                Operator::MemoryCopy { .. } | Operator::MemoryFill { .. } => edits.push((offset, Edit::Bulk)),
+                Operator::MemoryGrow { .. } => edits.push((offset, Edit::Grow)),
+                _ => {}
+            }
+        }
+        validator.finish(reader.original_position())?;
+        edits.push((body.range().end, Edit::Leave));
+
+        let frame = FRAME + validator.len_locals() + height;
+        let mut bytes = module[body.range().start..copied].to_vec();
+        let code = &mut InstructionSink::new(&mut bytes);
+        self.charge(code, regions[0]);
+        self.move_stack(code, frame as i32);
+        trap_if(code.global_get(self.stack).i32_const(MAX_STACK as i32).i32_gt_u());
+        // The function's own `end` closes this block, so a branch out of the function also releases the frame.
+        code.block(result);
+        for (offset, edit) in edits {
+            bytes.extend(&module[copied..offset]);
+            copied = offset;
+            let code = &mut InstructionSink::new(&mut bytes);
+            match edit {
+                Edit::Charge(region) => self.charge(code, regions[region]),
+                Edit::Bulk => self.charge_length(code),
+                Edit::Grow => self.charge_pages(code),
+                Edit::Leave => self.move_stack(code, -(frame as i32)),
+            }
+        }
+        InstructionSink::new(&mut bytes).end();
+        bytes.encode(out);
+        Ok(frame)
+    }
+}

@@ -1,0 +1,231 @@
+//! Validates a module, and rewrites it with counters.
+//!
+//! The new globals come after the module's own. The original is validated without them, so it cannot name them.
+
+use std::collections::BTreeMap;
+
+use wasm_encoder::{BlockType, ConstExpr, Encode, ExportKind, GlobalType, Module, RawSection, SectionId};
+use wasmparser::{
+    ElementItems, ExternalKind, FuncType, Parser, Payload, TypeRef, ValType, ValidPayload, Validator,
+    WasmFeatures,
+};
+
+use crate::counters::Counters;
+use crate::host::Function;
+use crate::limits::{InvalidCode, MAX_CODE, MAX_PAGES, PAGE_STEPS, STEPS_PER_WORK, at_most, is_method};
+
+/// The exports that instrumenting adds. No method can have these names.
+pub(crate) const STEPS: &str = "host.steps";
+pub(crate) const MEMORY: &str = "host.memory";
+pub(crate) const START: &str = "host.start";
+
+const FEATURES: WasmFeatures =
+    WasmFeatures::MUTABLE_GLOBAL.union(WasmFeatures::SIGN_EXTENSION).union(WasmFeatures::BULK_MEMORY);
+const MAX_INSTRUMENTED: u64 = 96 << 10;
+/// The work of loading: for any module, for each byte of its instrumented code, and for each item that it declares.
+const MODULE_WORK: u64 = 1024;
+const BYTE_WORK: u64 = 3;
+const ITEM_WORK: u64 = 32;
+
+/// A valid module with its counters.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Instrumented {
+    /// The rewritten module.
+    pub code: Vec<u8>,
+    /// The exported functions.
+    pub methods: Vec<String>,
+    /// The imported functions, in order.
+    pub imports: Vec<Function>,
+    /// The work of compiling and instantiating the module.
+    pub load_work: u64,
+}
+
+/// The items of a section that is rewritten.
+#[derive(Default)]
+struct Items {
+    count: u32,
+    bytes: Vec<u8>,
+}
+
+impl Items {
+    fn push(&mut self) -> &mut Vec<u8> {
+        self.count += 1;
+        &mut self.bytes
+    }
+
+    fn export(&mut self, name: &str, kind: ExportKind, index: u32) {
+        name.encode(self.push());
+        kind.encode(&mut self.bytes);
+        index.encode(&mut self.bytes);
+    }
+
+    fn section(self) -> Vec<u8> {
+        let mut all = Vec::new();
+        self.count.encode(&mut all);
+        [all, self.bytes].concat()
+    }
+}
+
+#[derive(Default)]
+struct Rewriter {
+    done: Instrumented,
+    types: Vec<FuncType>,
+    /// The index of each function's type.
+    functions: Vec<u32>,
+    max_pages: Option<u64>,
+    globals: Items,
+    exports: Items,
+    bodies: Items,
+}
+
+impl Rewriter {
+    /// Bounds the items of a section before the validator spends time on them.
+    fn count(&mut self, payload: &Payload<'_>) -> Result<(), InvalidCode> {
+        let (count, max, what) = match payload {
+            Payload::TypeSection(all) => {
+                for kind in all.clone().into_iter_err_on_gc_types().take(128) {
+                    self.types.push(kind?);
+                }
+                self.types
+                    .iter()
+                    .try_for_each(|kind| at_most(kind.params().len(), 16, "parameters in a function"))?;
+                (all.count(), 128, "types")
+            }
+            Payload::ImportSection(all) => (all.count(), 32, "imports"),
+            Payload::FunctionSection(all) => (all.count(), 512, "functions"),
+            Payload::GlobalSection(all) => (all.count(), 128, "globals"),
+            Payload::ExportSection(all) => (all.count(), 32, "exports"),
+            Payload::ElementSection(all) => (all.count(), 1, "element segment"),
+            Payload::DataSection(all) => (all.count(), 1024, "data segments"),
+            _ => return Ok(()),
+        };
+        self.done.load_work += ITEM_WORK * u64::from(count);
+        at_most(count, max, what)
+    }
+
+    /// Reads a section that has passed validation.
+    fn read(&mut self, code: &[u8], payload: Payload<'_>) -> Result<(), InvalidCode> {
+        match payload {
+            Payload::ImportSection(all) => {
+                let expected = FuncType::new([ValType::I32; 2], [ValType::I32]);
+                for import in all {
+                    let import = import?;
+                    match (import.module, Function::named(import.name), import.ty) {
+                        ("host", Some(function), TypeRef::Func(kind))
+                            if self.types[kind as usize] == expected =>
+                        {
+                            self.done.imports.push(function);
+                            self.functions.push(kind);
+                        }
+                        _ => {
+                            return Err(InvalidCode::Import(format!(
+                                "{:.32}.{:.32}",
+                                import.module, import.name
+                            )));
+                        }
+                    }
+                }
+            }
+            Payload::FunctionSection(all) => self.functions.extend(all.into_iter().flatten()),
+            Payload::TableSection(all) => {
+                all.into_iter().try_for_each(|table| at_most(table?.ty.initial, 512, "table entries"))?;
+            }
+            Payload::ElementSection(all) => all.into_iter().try_for_each(|element| match element?.items {
+                ElementItems::Functions(items) => at_most(items.count(), 512, "table entries"),
+                ElementItems::Expressions(..) => Err(InvalidCode::Unsupported("element expressions")),
+            })?,
+            Payload::MemorySection(all) => {
+                for memory in all.into_iter().flatten() {
+                    at_most(memory.initial, MAX_PAGES, "pages of memory")?;
+                    self.max_pages = Some(memory.maximum.unwrap_or(MAX_PAGES).min(MAX_PAGES));
+                    self.done.load_work += memory.initial * PAGE_STEPS / STEPS_PER_WORK;
+                }
+            }
+            Payload::GlobalSection(all) => {
+                self.globals = Items {
+                    count: all.count(),
+                    bytes: code[all.original_position()..all.range().end].into(),
+                };
+            }
+            Payload::ExportSection(all) => {
+                for export in all.into_iter().flatten().filter(|export| export.kind == ExternalKind::Func) {
+                    let kind = &self.types[self.functions[export.index as usize] as usize];
+                    if !is_method(export.name) || *kind != FuncType::new([], []) {
+                        return Err(InvalidCode::Method(format!("{:.64}", export.name)));
+                    }
+                    self.exports.export(export.name, ExportKind::Func, export.index);
+                    self.done.methods.push(export.name.into());
+                }
+            }
+            // The host calls it, once it has set the counter.
+            Payload::StartSection { func, .. } => self.exports.export(START, ExportKind::Func, func),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn counters(&self) -> Result<Counters, InvalidCode> {
+        let first = self.globals.count;
+        let max_pages = self.max_pages.ok_or(InvalidCode::NoMemory)?;
+        Ok(Counters { steps: first, stack: first + 1, operand: first + 2, max_pages })
+    }
+
+    fn finish(mut self, mut sections: BTreeMap<u8, Vec<u8>>) -> Result<Instrumented, InvalidCode> {
+        use wasm_encoder::ValType::{I32, I64};
+        self.exports.export(STEPS, ExportKind::Global, self.counters()?.steps);
+        self.exports.export(MEMORY, ExportKind::Memory, 0);
+        for val_type in [I64, I32, I32] {
+            let zero = if val_type == I64 { ConstExpr::i64_const(0) } else { ConstExpr::i32_const(0) };
+            GlobalType { val_type, mutable: true, shared: false }.encode(self.globals.push());
+            zero.encode(&mut self.globals.bytes);
+        }
+        for id in [SectionId::Custom, SectionId::Start, SectionId::DataCount] {
+            sections.remove(&id.into());
+        }
+        sections.insert(SectionId::Global.into(), self.globals.section());
+        sections.insert(SectionId::Export.into(), self.exports.section());
+        self.done.load_work += MODULE_WORK + BYTE_WORK * self.bodies.bytes.len() as u64;
+        sections.insert(SectionId::Code.into(), self.bodies.section());
+        let mut module = Module::new();
+        for (id, data) in &sections {
+            module.section(&RawSection { id: *id, data });
+        }
+        Ok(Instrumented { code: module.finish(), ..self.done })
+    }
+}
+
+/// Validates a module, and injects the counters.
+///
+/// # Errors
+///
+/// Returns [`InvalidCode`] if the module is malformed, exceeds a limit, or uses floats or another unsupported feature.
+pub fn instrument(code: &[u8]) -> Result<Instrumented, InvalidCode> {
+    at_most(code.len(), MAX_CODE as u64, "bytes")?;
+    if !Parser::is_core_wasm(code) {
+        return Err(InvalidCode::NotWasm);
+    }
+    let mut validator = Validator::new_with_features(FEATURES);
+    let mut parser = Parser::new(0);
+    parser.set_features(FEATURES);
+    let mut rewriter = Rewriter::default();
+    let mut sections = BTreeMap::new();
+    for payload in parser.parse_all(code) {
+        let payload = payload?;
+        rewriter.count(&payload)?;
+        if let ValidPayload::Func(function, body) = validator.payload(&payload)? {
+            let result = match rewriter.types[function.ty as usize].results() {
+                [] => BlockType::Empty,
+                [ValType::I32] => BlockType::Result(wasm_encoder::ValType::I32),
+                _ => BlockType::Result(wasm_encoder::ValType::I64),
+            };
+            let function = function.into_validator(Default::default());
+            let frame = rewriter.counters()?.inject(code, &body, function, result, rewriter.bodies.push())?;
+            rewriter.done.load_work += u64::from(frame);
+            at_most(rewriter.bodies.bytes.len(), MAX_INSTRUMENTED, "bytes of code with its counters")?;
+        }
+        sections.extend(payload.as_section().and_then(|(id, range)| Some((id, code.get(range)?.to_vec()))));
+        rewriter.read(code, payload)?;
+    }
+    rewriter.finish(sections)
+}

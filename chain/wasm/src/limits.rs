@@ -1,0 +1,55 @@
+//! The limits of a module, and the reasons to reject one.
+
+/// Maximum size of a module in bytes.
+pub const MAX_CODE: usize = 48 << 10;
+/// Maximum memory, in pages of 64 KiB.
+pub(crate) const MAX_PAGES: u64 = 64;
+/// Maximum total of the active frames. A frame counts its locals, its deepest operand stack, and [`FRAME`].
+pub(crate) const MAX_STACK: u32 = 16 << 10;
+pub(crate) const FRAME: u32 = 16;
+/// The steps that make one unit of the ledger's work.
+pub(crate) const STEPS_PER_WORK: u64 = 8;
+/// The steps for a page of new memory.
+pub(crate) const PAGE_STEPS: u64 = 16 << 10;
+
+/// Why a module cannot be deployed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+#[allow(missing_docs)] // The error messages document the variants.
+pub enum InvalidCode {
+    #[error("the file is not a WebAssembly module")]
+    NotWasm,
+    #[error("{0}")]
+    Malformed(String),
+    #[error("the module has more than {max} {what}")]
+    TooMany { what: &'static str, max: u64 },
+    #[error("the module imports {0:?}, which is not a host function with the type (i32, i32) -> i32")]
+    Import(String),
+    #[error(
+        "the method {0:?} needs a name of 1 to 32 letters, digits or underscores, and no parameters or result"
+    )]
+    Method(String),
+    #[error("the module must define one memory")]
+    NoMemory,
+    #[error("contracts cannot use {0}")]
+    Unsupported(&'static str),
+}
+
+impl From<wasmparser::BinaryReaderError> for InvalidCode {
+    fn from(error: wasmparser::BinaryReaderError) -> Self {
+        Self::Malformed(error.to_string())
+    }
+}
+
+pub(crate) fn at_most(count: impl TryInto<u64>, max: u64, what: &'static str) -> Result<(), InvalidCode> {
+    if count.try_into().is_ok_and(|count| count <= max) {
+        Ok(())
+    } else {
+        Err(InvalidCode::TooMany { what, max })
+    }
+}
+
+/// Whether a text can be the name of a method.
+pub fn is_method(name: &str) -> bool {
+    (1..=32).contains(&name.len()) && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
+}

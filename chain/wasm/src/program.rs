@@ -1,0 +1,217 @@
+//! Compiles an instrumented module, and runs its methods. Each call has a new instance.
+
+use std::collections::BTreeMap;
+use std::panic::catch_unwind;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use wasmi::errors::{MemoryError, TableError};
+use wasmi::{
+    AsContextMut, Caller, CompilationMode, Config, Engine, Error, Extern, Func, Global, Instance, Memory,
+    Module, ResourceLimiter, Store, TrapCode, Val,
+};
+use wasmi_core::LimiterError;
+
+use crate::host::{Function, Host, Stop};
+use crate::instrument::{Instrumented, MEMORY, START, STEPS, instrument};
+use crate::limits::{FRAME, InvalidCode, MAX_STACK, STEPS_PER_WORK};
+
+/// The work of a host function. Each byte of its request and response costs one more unit.
+const HOST_WORK: u64 = 64;
+const MAX_REQUEST: usize = 2048;
+const MAX_CACHED: usize = 128;
+
+/// A compiled module.
+pub struct Program {
+    /// The module's interface and cost.
+    pub instrumented: Instrumented,
+    module: Module,
+}
+
+/// The outcome of a call.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Run {
+    /// Whether the method returned. All traps are alike, because engines differ in how they name them.
+    pub result: Result<(), Stop>,
+    /// The steps that the counters have charged.
+    pub steps: u64,
+}
+
+/// Ends the process, as any failed allocation does. Failing the call instead would differ from other validators.
+fn out_of_memory() -> ! {
+    std::alloc::handle_alloc_error(std::alloc::Layout::new::<[u8; 1 << 16]>())
+}
+
+/// Observes failed allocations. The injected counters enforce the limits.
+struct Allocations;
+
+impl ResourceLimiter for Allocations {
+    fn memory_growing(&mut self, _: usize, _: usize, _: Option<usize>) -> Result<bool, LimiterError> {
+        Ok(true)
+    }
+
+    fn table_growing(&mut self, _: usize, _: usize, _: Option<usize>) -> Result<bool, LimiterError> {
+        Ok(true)
+    }
+
+    fn memory_grow_failed(&mut self, error: &MemoryError) -> Result<(), LimiterError> {
+        if matches!(error, MemoryError::OutOfSystemMemory) { out_of_memory() } else { Ok(()) }
+    }
+
+    fn table_grow_failed(&mut self, error: &TableError) -> Result<(), LimiterError> {
+        if matches!(error, TableError::OutOfSystemMemory) { out_of_memory() } else { Ok(()) }
+    }
+
+    fn instances(&self) -> usize {
+        1
+    }
+
+    fn tables(&self) -> usize {
+        1
+    }
+
+    fn memories(&self) -> usize {
+        1
+    }
+}
+
+struct Session<'a> {
+    host: &'a mut dyn Host,
+    exports: Option<(Global, Memory)>,
+    /// The value to which the host last set the counter.
+    granted: i64,
+    steps: u64,
+    response: String,
+    allocations: Allocations,
+}
+
+/// Charges the steps since the last time and `work`, and sets the counter to the rest.
+fn settle<'a>(mut store: impl AsContextMut<Data = Session<'a>>, work: u64) -> Result<(), Stop> {
+    let mut store = store.as_context_mut();
+    let (counter, _) = store.data().exports.ok_or(Stop)?;
+    let left = counter.get(&store).i64().ok_or(Stop)?;
+    let session = store.data_mut();
+    let steps = std::mem::replace(&mut session.granted, left).abs_diff(left);
+    session.steps += steps;
+    let granted =
+        session.host.charge(steps.div_ceil(STEPS_PER_WORK) + work)?.min(u32::MAX.into()) * STEPS_PER_WORK;
+    session.granted = granted as i64;
+    counter.set(store, Val::I64(granted as i64)).map_err(|_| Stop)
+}
+
+/// Serves a host function, and returns the length of the response.
+fn serve(
+    mut caller: Caller<'_, Session<'_>>,
+    function: Function,
+    start: u32,
+    length: u32,
+) -> Result<u32, Stop> {
+    settle(&mut caller, HOST_WORK)?;
+    let (_, memory) = caller.data().exports.ok_or(Stop)?;
+    let (memory, session) = memory.data_and_store_mut(&mut caller);
+    let buffer =
+        memory.get_mut(start as usize..).and_then(|rest| rest.get_mut(..length as usize)).ok_or(Stop)?;
+    if function == Function::Response {
+        // A response is charged once, so it is copied once.
+        buffer.copy_from_slice(
+            std::mem::take(&mut session.response).as_bytes().get(..buffer.len()).ok_or(Stop)?,
+        );
+        return Ok(0);
+    }
+    let request =
+        Some(buffer).filter(|bytes| bytes.len() <= MAX_REQUEST).and_then(|bytes| str::from_utf8(bytes).ok());
+    let fields = Vec::from_iter(request.ok_or(Stop)?.split('\0'));
+    if fields.iter().any(|field| field.contains(char::is_control)) {
+        return Err(Stop);
+    }
+    session.response = session.host.call(function, &fields)?;
+    let responded = session.response.len() as u32;
+    settle(caller, u64::from(length) + u64::from(responded)).map(|()| responded)
+}
+
+fn import(function: Function) -> impl Fn(Caller<'_, Session<'_>>, u32, u32) -> Result<u32, Error> {
+    move |caller, start, length| {
+        serve(caller, function, start, length).map_err(|Stop| TrapCode::UnreachableCodeReached.into())
+    }
+}
+
+impl Program {
+    /// Compiles a module, or returns it from a cache. The caller charges [`Instrumented::load_work`] either way.
+    ///
+    /// # Errors
+    ///
+    /// As [`instrument`].
+    pub fn load(code: &[u8]) -> Result<Arc<Self>, InvalidCode> {
+        static CACHE: Mutex<BTreeMap<[u8; 32], Arc<Program>>> = Mutex::new(BTreeMap::new());
+        let cache = || CACHE.lock().unwrap_or_else(PoisonError::into_inner);
+        let hash = blake3::hash(code).into();
+        if let Some(known) = cache().get(&hash) {
+            return Ok(known.clone());
+        }
+        // A bug in a parser must not stop every validator.
+        let compiled = catch_unwind(|| Self::compile(code));
+        let program =
+            Arc::new(compiled.map_err(|_| InvalidCode::Unsupported("code on which the compiler fails"))??);
+        let mut cache = cache();
+        if cache.len() == MAX_CACHED {
+            // Hashes are uniform, so this evicts a random module.
+            let evicted = cache.range(hash..).chain(&*cache).map(|(hash, _)| *hash).next();
+            cache.retain(|hash, _| Some(*hash) != evicted);
+        }
+        cache.insert(hash, program.clone());
+        Ok(program)
+    }
+
+    /// Like [`Self::load`], without the cache.
+    ///
+    /// # Errors
+    ///
+    /// As [`instrument`].
+    pub fn compile(code: &[u8]) -> Result<Self, InvalidCode> {
+        let instrumented = instrument(code)?;
+        let mut config = Config::default();
+        // The stack counter traps long before these limits.
+        config
+            .set_max_recursion_depth(2 * (MAX_STACK / FRAME) as usize)
+            .set_max_stack_height(256 * MAX_STACK as usize);
+        // An engine never frees code, so each module has its own.
+        let engine = Engine::new(config.compilation_mode(CompilationMode::Eager));
+        let module = Module::new(&engine, &instrumented.code)
+            .map_err(|why| InvalidCode::Malformed(why.to_string()))?;
+        Ok(Self { instrumented, module })
+    }
+
+    /// Runs the module's start function, and then `method`, if there is one.
+    pub fn run(&self, method: Option<&str>, host: &mut dyn Host) -> Run {
+        let session = Session {
+            host,
+            exports: None,
+            granted: 0,
+            steps: 0,
+            response: String::new(),
+            allocations: Allocations,
+        };
+        let mut store = Store::new(self.module.engine(), session);
+        store.limiter(|session| &mut session.allocations);
+        let result = self.run_in(&mut store, method).and(settle(&mut store, 0));
+        Run { result, steps: store.data().steps }
+    }
+
+    fn run_in(&self, store: &mut Store<Session<'_>>, method: Option<&str>) -> Result<(), Stop> {
+        let stopped = |error: Error| match error.as_trap_code() {
+            Some(TrapCode::OutOfSystemMemory) => out_of_memory(),
+            _ => Stop,
+        };
+        let wrap = |function: &Function| Extern::Func(Func::wrap(&mut *store, import(*function)));
+        let imports = Vec::from_iter(self.instrumented.imports.iter().map(wrap));
+        let instance = Instance::new(&mut *store, &self.module, &imports).map_err(stopped)?;
+        store.data_mut().exports =
+            instance.get_global(&*store, STEPS).zip(instance.get_memory(&*store, MEMORY));
+        settle(&mut *store, 0)?;
+        let method = method.map(|name| instance.get_func(&*store, name).ok_or(Stop)).transpose()?;
+        for function in instance.get_func(&*store, START).into_iter().chain(method) {
+            function.call(&mut *store, &[], &mut []).map_err(stopped)?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,86 @@
+//! Reads contracts, and tries their calls. The planner sends them.
+
+use serde_json::{Value, json};
+use wmall_base::clock::now_ms;
+use wmall_chain_runtime::contracts::{
+    Act, CONTRACTS, Call, Contract, MAX_LIMIT, SLOTS, Trial, slot_position,
+};
+use wmall_chain_runtime::gov::{POLLS, Poll};
+use wmall_client_light::ChainError;
+use wmall_ledger::{AccountId, Body, Position};
+
+use crate::ChainClient;
+use crate::planner::error::{PlanError, Rejection};
+
+impl ChainClient {
+    /// Returns a contract, proven.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::NotFound`] if it does not exist.
+    pub async fn contract(&self, id: u32) -> Result<Contract, ChainError> {
+        let none =
+            || ChainError::NotFound(format!("there is no contract {id}; `wmall contract ls` lists them"));
+        self.latest_entry(&CONTRACTS, &Position(id.into())).await?.ok_or_else(none)
+    }
+
+    /// Returns the value of a contract's key, proven.
+    ///
+    /// # Errors
+    ///
+    /// [`ChainError::Refused`] if the token may not read the key. Only an auditor's token can prove that one is absent.
+    pub async fn contract_value(&self, id: u32, key: &str) -> Result<Option<String>, ChainError> {
+        let slot = self.latest_entry(&SLOTS, &slot_position(id, key)).await?;
+        Ok(slot.filter(|slot| slot.key == key).map(|slot| slot.value))
+    }
+
+    /// Runs a call at the validator that is furthest ahead, without any effect. The result has no proof.
+    ///
+    /// # Errors
+    ///
+    /// [`PlanError::Rejected`] if the call fails.
+    pub async fn try_contract(&self, call: &Call, caller: Option<AccountId>) -> Result<Trial, PlanError> {
+        let query = json!({ "try": { "call": call, "caller": caller, "at_ms": now_ms() } });
+        match self.query_from(self.newest_final().await.unwrap_or(0), "contracts", query).await? {
+            Trial { code: code @ 1.., reason, .. } => Err(PlanError::Rejected(Rejection {
+                reason: reason.unwrap_or_default(),
+                ..Rejection::of(code)
+            })),
+            trial => Ok(trial),
+        }
+    }
+
+    /// Returns the action for a call, with a limit from a trial. With a reference, a retry has no further effect.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::try_contract`].
+    pub async fn contract_call(
+        &self,
+        call: Call,
+        caller: AccountId,
+        reference: String,
+    ) -> Result<Body, PlanError> {
+        let first_use = json!({ "reference": { "sender": caller, "reference": reference } });
+        let height = self.newest_final().await.unwrap_or(0);
+        let is_retry = !reference.is_empty()
+            && self.query_from::<Value>(height, "payments", first_use).await?.is_object();
+        // A retry does not run the contract, so it needs no work.
+        let limit =
+            if is_retry { 0 } else { self.try_contract(&call, Some(caller)).await?.limit.min(MAX_LIMIT) };
+        Ok(Act::Call { call, limit, reference }.body())
+    }
+
+    /// Returns the options and the result of a proposal that names a voting script, proven.
+    ///
+    /// # Errors
+    ///
+    /// Only the [common errors](ChainClient#errors).
+    pub async fn poll(&self, proposal: u64) -> Result<Option<Poll>, ChainError> {
+        if self.protocol().await? < 4 {
+            Ok(None)
+        } else {
+            self.latest_entry(&POLLS, &Position(proposal.into())).await
+        }
+    }
+}

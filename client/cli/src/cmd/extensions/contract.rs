@@ -1,0 +1,271 @@
+//! `wmall contract`.
+
+use wmall_chain_runtime::contracts::{Act, CODE, Call, Contract, Funds, Slot, account_of};
+use wmall_client::ChainError;
+
+use super::project::{self, Example};
+use super::scenario::{self, read_code};
+use crate::cmd::chain::prelude::*;
+
+#[derive(Debug, Args)]
+pub(crate) struct CallArgs {
+    /// Id of the contract.
+    contract: u32,
+    /// Name of the method.
+    method: String,
+    /// The method's arguments.
+    arguments: Vec<String>,
+    /// Amount to pay to the contract, such as 2.50. It can take nothing else from you.
+    #[arg(long, value_name = "AMOUNT")]
+    pay: Option<String>,
+    /// Symbol or id of the asset to pay.
+    #[arg(long, default_value = "POINT", requires = "pay")]
+    asset: AssetOf,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct DecisionArgs {
+    /// Id of the contract.
+    contract: u32,
+    /// Draft the opposite decision.
+    #[arg(long)]
+    undo: bool,
+    #[command(flatten)]
+    out: DecisionFile,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum ContractCommand {
+    /// Create an AssemblyScript project with the library, an example and its test.
+    #[command(after_help = "wmall contract new stamps --example stamp-card")]
+    New {
+        /// Directory to create.
+        directory: PathBuf,
+        /// The contract to start from.
+        #[arg(long, value_enum, default_value = "stamp-card")]
+        example: Example,
+    },
+    /// Run a project's test on a ledger in memory. It needs no cluster.
+    #[command(after_help = "wmall contract test stamps")]
+    Test {
+        /// A test file, or a directory with test.toml.
+        #[arg(default_value = ".")]
+        path: PathBuf,
+        /// The module. [default: contract.wasm next to the test]
+        #[arg(long, value_name = "FILE")]
+        code: Option<PathBuf>,
+    },
+    /// As a member, deploy a module. Its code can never change.
+    #[command(
+        after_help = "wmall contract deploy stamps/contract.wasm 50000 10 100 --name Stamps --key shop.key"
+    )]
+    Deploy {
+        /// WebAssembly file of up to 48 KiB.
+        file: PathBuf,
+        /// The arguments of its method `init`.
+        arguments: Vec<String>,
+        /// A name of up to 64 bytes.
+        #[arg(long)]
+        name: String,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
+    /// Call a method in a transaction.
+    #[command(after_help = "wmall contract call 1 buy --pay 5.00 --key alice.key")]
+    Call {
+        #[command(flatten)]
+        call: CallArgs,
+        /// The work to pay for, up to 2000000. [default: that of a trial run, with a margin]
+        #[arg(long)]
+        limit: Option<u64>,
+        /// Your own id for the call. Sending it again has no effect.
+        #[arg(long, value_name = "TEXT")]
+        reference: Option<String>,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
+    /// Run a method at one validator, without any effect, and print its output.
+    #[command(after_help = "wmall contract query 1 stamps --caller alice.key")]
+    Query {
+        #[command(flatten)]
+        call: CallArgs,
+        /// Address or key file of the account that the contract sees as its caller.
+        #[arg(long, value_name = "ACCOUNT", value_parser = parse_account)]
+        caller: Option<AccountOf>,
+    },
+    /// Show a contract, verified by a proof.
+    #[command(after_help = "wmall contract show 1")]
+    Show {
+        /// Id of the contract.
+        contract: u32,
+        /// Also show its balance of this asset, as one validator reports it.
+        #[arg(long)]
+        asset: Option<AssetOf>,
+        /// Save its module, to compare it with your own build.
+        #[arg(short = 'O', long, value_name = "FILE")]
+        save: Option<PathBuf>,
+    },
+    /// List the contracts, as one validator reports them.
+    #[command(after_help = "wmall contract ls")]
+    Ls,
+    /// Show one of a contract's keys, verified by a proof. Its owner can also list all, without proofs.
+    #[command(after_help = "wmall contract state 1 size")]
+    State {
+        /// Id of the contract.
+        contract: u32,
+        /// The key to show.
+        name: Option<String>,
+    },
+    /// Draft a decision that stops all calls of a contract. Its state and its funds stay.
+    #[command(after_help = "wmall contract disable 1 --out decision.bin")]
+    Disable(DecisionArgs),
+    /// Draft a decision that lets proposals name a contract as their voting script.
+    #[command(after_help = "wmall contract approve 2 --out decision.bin")]
+    Approve(DecisionArgs),
+}
+
+/// A contract and its account.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct ShownContract {
+    #[serde(flatten)]
+    contract: Contract,
+    address: String,
+    /// The amount of `--asset` that it has.
+    balance: Option<String>,
+}
+
+impl CallArgs {
+    async fn call(self, chain: &ChainClient) -> Outcome<Call> {
+        let mut funds = None;
+        if let Some(amount) = &self.pay {
+            let info = self.asset.info(chain).await?;
+            funds = Some(Funds { asset: info.id, units: parse_amount(amount, info.asset.decimals)? });
+        }
+        Ok(Call { contract: self.contract, method: self.method, arguments: self.arguments, funds })
+    }
+}
+
+async fn show(
+    context: &Context,
+    chain: &ChainClient,
+    id: u32,
+    asset: Option<AssetOf>,
+    save: Option<PathBuf>,
+) -> Outcome {
+    let contract = chain.contract(id).await?;
+    let mut balance = None;
+    if let Some(asset) = asset {
+        let info = asset.info(chain).await?;
+        let units: String =
+            chain.query_as("contracts", json!({ "balance": { "contract": id, "asset": info.id } })).await?;
+        balance = units.parse().ok().map(|units| show_amount(units, info.asset.decimals));
+    }
+    if let Some(file) = save {
+        if file.exists() {
+            return Err(
+                Failure::usage(format!("{} exists", file.display())).hint("choose another file for -O")
+            );
+        }
+        let code = chain.table_entry(&CODE, &contract.code).await?;
+        replace(&file, &code.ok_or(ChainError::NotFound("no validator has the code yet".into()))?)?;
+    }
+    context.format.print(
+        &ShownContract { contract, balance, address: account_of(id).address() },
+        |ShownContract { contract, address, balance }| {
+            let all = [
+                ("name", contract.name.clone()),
+                ("state", contract.state().into()),
+                ("owner", contract.owner.address()),
+                ("account", address.clone()),
+                ("code", Hex(contract.code).to_string()),
+                ("methods", contract.methods.join(", ")),
+            ];
+            fields(all.into_iter().chain(balance.clone().map(|amount| ("balance", amount))))
+        },
+    )
+}
+
+async fn state(context: &Context, chain: &ChainClient, id: u32, key: Option<String>) -> Outcome {
+    let owner = chain.contract(id).await?.owner;
+    let mut listing = Listing::new(context.format, &["key", "value"]);
+    let row = |slot: &Slot| vec![printable(&slot.key), printable(&slot.value)];
+    if let Some(key) = key {
+        let value = chain.contract_value(id, &key).await.map_err(|error| match error {
+            ChainError::Refused(_) => {
+                ChainError::NotFound("the contract has no such key, or this token may not read it".into())
+            }
+            error => error,
+        });
+        listing.page(
+            &[Slot {
+                key,
+                value: value?.ok_or(ChainError::NotFound("the contract has no such key".into()))?,
+            }],
+            row,
+        )?;
+        return listing.end();
+    }
+    let mut after = None;
+    loop {
+        let query = json!({ "slots": { "contract": id, "owner": owner, "after": after } });
+        let page: Vec<Slot> = chain.query_as("contracts", query).await?;
+        let Some(last) = page.last() else { return listing.end() };
+        after = Some(last.key.clone());
+        listing.page(&page, row)?;
+    }
+}
+
+pub(crate) async fn run(context: &Context, command: ContractCommand) -> Outcome {
+    match command {
+        ContractCommand::New { directory, example } => project::create(context, &directory, example),
+        ContractCommand::Test { path, code } => scenario::run(context, path, code),
+        ContractCommand::Deploy { file, arguments, name, execute: args } => {
+            let act = Act::Deploy { name: name.trim().into(), code: read_code(&file)?, arguments };
+            execute(context, &context.chain()?, act.body(), &args).await
+        }
+        ContractCommand::Call { call, limit, reference, execute: args } => {
+            let chain = &context.chain()?;
+            let call = call.call(chain).await?;
+            let reference = reference.unwrap_or_default();
+            let body = match limit {
+                Some(limit) => Act::Call { call, limit, reference }.body(),
+                None => chain.contract_call(call, args.key()?.account(), reference).await?,
+            };
+            execute(context, chain, body, &args).await
+        }
+        ContractCommand::Query { call, caller } => {
+            let chain = &context.chain()?;
+            let trial = chain.try_contract(&call.call(chain).await?, caller.map(id_of).transpose()?).await?;
+            context.format.print(&trial, |trial| printable(&trial.output))
+        }
+        ContractCommand::Show { contract, asset, save } => {
+            show(context, &context.chain()?, contract, asset, save).await
+        }
+        ContractCommand::State { contract, name } => state(context, &context.chain()?, contract, name).await,
+        ContractCommand::Ls => {
+            let chain = context.chain()?;
+            let fetch = async |from| {
+                Ok(chain.query_as("contracts", json!({ "contracts": { "from": from } })).await?)
+            };
+            let row = |one: &Contract| {
+                vec![one.id.to_string(), printable(&one.name), one.state().into(), one.owner.address()]
+            };
+            Listing::new(context.format, &["id", "name", "state", "owner"])
+                .by_id(fetch, |one: &Contract| one.id.into(), row)
+                .await
+        }
+        ContractCommand::Disable(DecisionArgs { contract, undo, out }) => {
+            propose(context, &context.chain()?, Act::SetEnabled { contract, is_enabled: undo }.body(), &out)
+                .await
+        }
+        ContractCommand::Approve(DecisionArgs { contract, undo, out }) => {
+            propose(
+                context,
+                &context.chain()?,
+                Act::SetApproved { contract, is_approved: !undo }.body(),
+                &out,
+            )
+            .await
+        }
+    }
+}

@@ -1,0 +1,320 @@
+//! `wmall evm`: the ERC-20 bridge and the stablecoin gateways.
+
+use wmall_chain_runtime::evm::{Act, EvmAddress, Token, Vault, withdrawal_reference};
+use wmall_chain_runtime::members::Status;
+use wmall_chain_runtime::reserve;
+use wmall_client::PlanError;
+use wmall_evm::{At, Role, TokenContract, VaultContract, Wallet, bridge, overview, vault_of};
+use wmall_ledger::TransactionId;
+
+use super::evm_daemon::{self, InitArgs, VaultArgs};
+use super::evm_options::{self, KeyCommand, MandateArgs, NodeArgs, WalletArgs, parse_hash};
+use super::evm_status::{self, Crossing};
+use crate::cmd::chain::prelude::*;
+use crate::cmd::equity::units::{parse_wmall, wmall};
+use crate::cmd::loyalty::merchant::{parse_point, point};
+use crate::cmd::nodes::role::RoleCommand;
+
+#[derive(Debug, Args)]
+pub(crate) struct CashArgs {
+    /// The amount of POINT.
+    #[arg(long, value_parser = parse_point)]
+    amount: u64,
+    /// Address of the gateway. [default: the only one with a vault]
+    #[arg(long, value_name = "ACCOUNT")]
+    gateway: Option<AccountId>,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum EvmCommand {
+    /// Show the bridge, the vaults and their problems. With an EVM node, also show supply and prices.
+    #[command(after_help = "wmall evm status")]
+    Status(NodeArgs),
+    /// Lock WMALL, to be minted as ERC-20 tokens.
+    #[command(after_help = "wmall evm send $EVM_ADDRESS --amount 250 --key alice.key")]
+    Send {
+        /// The recipient's EVM address.
+        to: EvmAddress,
+        /// The amount of WMALL.
+        #[arg(long, value_parser = parse_wmall)]
+        amount: u64,
+        /// Time within which a relay must mint it, from 1m to 7d. After that, it is refunded.
+        #[arg(long, value_name = "TIME", value_parser = parse_duration, default_value = "6h")]
+        ttl: Duration,
+        /// Your own id for the transfer. Sending it again has no effect.
+        #[arg(long, value_name = "TEXT")]
+        reference: Option<String>,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
+    /// Burn ERC-20 tokens, to be released as WMALL.
+    #[command(after_help = "wmall evm return $ACCOUNT --amount 250 --evm-key alice.evm")]
+    Return {
+        /// The recipient's address on the ledger.
+        to: Recipient,
+        /// The amount of WMALL.
+        #[arg(long, value_parser = parse_wmall)]
+        amount: u64,
+        #[command(flatten)]
+        wallet: WalletArgs,
+    },
+    /// Exchange POINT for a gateway's stablecoin. The ledger's withdrawal fee comes on top.
+    #[command(after_help = "wmall evm withdraw $EVM_ADDRESS --amount 100 --reference w1 --key alice.key")]
+    Withdraw {
+        /// The recipient's EVM address.
+        to: EvmAddress,
+        #[command(flatten)]
+        cash: CashArgs,
+        /// Your own id for the withdrawal. Sending it again to this address has no effect.
+        #[arg(long, value_name = "TEXT")]
+        reference: String,
+        #[command(flatten)]
+        node: NodeArgs,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
+    /// Exchange a gateway's stablecoin for POINT.
+    #[command(after_help = "wmall evm deposit $ACCOUNT --amount 100 --evm-key alice.evm")]
+    Deposit {
+        /// The recipient's address on the ledger.
+        to: Recipient,
+        #[command(flatten)]
+        cash: CashArgs,
+        #[command(flatten)]
+        wallet: WalletArgs,
+    },
+    /// Show the state of a send, return, withdrawal or deposit.
+    #[command(after_help = "wmall evm show $ID")]
+    Show {
+        /// The id that the command has printed.
+        #[arg(value_parser = parse_hash)]
+        id: Hex,
+        #[command(flatten)]
+        node: NodeArgs,
+    },
+    /// Carry the committee's signatures to the token, and pay the gas. Anyone can run this.
+    #[command(after_help = "wmall evm relay --evm-key alice.evm")]
+    Relay {
+        /// Relay only this transfer.
+        #[arg(value_parser = parse_hash)]
+        id: Option<Hex>,
+        #[command(flatten)]
+        wallet: WalletArgs,
+    },
+    /// Create, import and show EVM keys.
+    #[command(subcommand)]
+    Key(KeyCommand),
+    /// Deploy the token, and draft the decision that appoints its first committee.
+    #[command(
+        after_help = "wmall evm deploy $SIGNERS --daily-limit 100000 --minimum 100 --evm-key own.evm --out decision.bin"
+    )]
+    Deploy {
+        #[command(flatten)]
+        mandate: MandateArgs,
+        /// Draft the decision again, for the token that this EVM transaction has created.
+        #[arg(long, value_name = "HASH", value_parser = parse_hash)]
+        deployment: Option<Hex>,
+        #[command(flatten)]
+        wallet: WalletArgs,
+        #[command(flatten)]
+        out: DecisionFile,
+    },
+    /// Draft a decision that replaces the committee or its limits.
+    #[command(
+        after_help = "wmall evm committee $SIGNERS --daily-limit 100000 --minimum 100 --out decision.bin"
+    )]
+    Committee {
+        #[command(flatten)]
+        mandate: MandateArgs,
+        #[command(flatten)]
+        out: DecisionFile,
+    },
+    /// Draft a decision that stops the ledger's side of the bridge, whatever the committee says.
+    #[command(after_help = "wmall evm halt --out decision.bin")]
+    Halt {
+        /// Draft the decision that reopens it.
+        #[arg(long)]
+        undo: bool,
+        #[command(flatten)]
+        out: DecisionFile,
+    },
+    /// Give WMALL away for good, to back tokens that the signers report as unbacked.
+    #[command(after_help = "wmall evm cover --amount 250 --key alice.key")]
+    Cover {
+        /// The amount of WMALL.
+        #[arg(long, value_parser = parse_wmall)]
+        amount: u64,
+        #[command(flatten)]
+        execute: ExecuteArgs,
+    },
+    /// Initialise and run a member of the committee.
+    #[command(subcommand)]
+    Signer(RoleCommand<InitArgs>),
+    /// As a signer, stop both sides of the bridge.
+    #[command(after_help = "wmall --config evm.toml evm pause")]
+    Pause {
+        /// The token's address, for when the ledger does not respond.
+        #[arg(long, value_name = "0xADDRESS")]
+        token: Option<EvmAddress>,
+    },
+    /// As a signer, vote to end a pause.
+    #[command(after_help = "wmall --config evm.toml evm resume")]
+    Resume,
+    /// Initialise and run a payment gateway for a stablecoin.
+    #[command(subcommand)]
+    Gateway(RoleCommand<InitArgs>),
+    /// As a payment gateway, deploy a vault and publish it on the ledger.
+    #[command(
+        after_help = "wmall --config evm.toml evm vault --coin $COIN --price 0.14 --owner $EVM_ADDRESS --daily-limit 50000 --minimum 50"
+    )]
+    Vault(VaultArgs),
+}
+
+impl EvmCommand {
+    pub(crate) fn is_daemon(&self) -> bool {
+        matches!(self, Self::Signer(RoleCommand::Run { .. }) | Self::Gateway(RoleCommand::Run { .. }))
+    }
+}
+
+impl CashArgs {
+    async fn vault(&self, chain: &ChainClient) -> Outcome<Vault> {
+        let gateway = match (self.gateway, &overview(chain).await?.vaults[..]) {
+            (Some(gateway), _) | (None, &[Vault { gateway, .. }]) => gateway,
+            (None, all) => {
+                let why = format!("{} gateways have a stablecoin vault", all.len());
+                return Err(Failure::usage(why).hint("choose one from `wmall evm status` with --gateway"));
+            }
+        };
+        if chain.member(&gateway).await?.status != Status::Active {
+            return Err(Failure::check("refused", "the gateway is suspended or revoked")
+                .hint("choose another with --gateway"));
+        }
+        Ok(vault_of(chain, &gateway).await?)
+    }
+}
+
+async fn deploy(
+    context: &Context,
+    wallet: &Wallet,
+    mandate: MandateArgs,
+    deployment: Option<Hex>,
+    out: &Path,
+) -> Outcome {
+    let chain = &context.chain()?;
+    let ledger = chain.genesis().id().0.0;
+    let mandate = mandate.mandate(1);
+    let appoint = |token| Act::Appoint { token, mandate: mandate.clone() }.body();
+    // Gas is spent only if the ledger would accept the decision.
+    let trial = chain
+        .draft(appoint(Token { evm_chain: 0, address: EvmAddress::default(), deployment: [0; 32] }))
+        .await?;
+    match chain.check_decision(&trial.unsigned).await {
+        Err(PlanError::Rejected(why)) if why.code == wmall_chain_runtime::wmall::NEEDS_PROPOSAL => {}
+        checked => checked.map(drop)?,
+    }
+    let hash = match deployment {
+        Some(hash) => hash,
+        None => TokenContract::deploy(wallet, ledger, &mandate).await?,
+    };
+    context.confirm(format!("the token is deployed; to draft its decision again, add --deployment 0x{hash}"));
+    propose(
+        context,
+        chain,
+        appoint(TokenContract::deployed(&wallet.node, hash, ledger, &mandate).await?),
+        out,
+    )
+    .await
+}
+
+async fn relay(context: &Context, wallet: &Wallet, id: Option<Hex>) -> Outcome {
+    let done = wmall_evm::relay(&context.chain()?, wallet, id.map(|id| TransactionId(id.0))).await?;
+    context.format.print(&done, |done| format!("{} sent, {} waiting", done.sent, done.waiting))?;
+    match done.problems.is_empty() {
+        true => Ok(()),
+        false => Err(Failure::check("evm_reverted", done.problems.join("; "))
+            .hint("run it again; a transfer is refunded after its deadline")),
+    }
+}
+
+pub(crate) async fn run(context: &Context, command: EvmCommand) -> Outcome {
+    match command {
+        EvmCommand::Status(node) => evm_status::status(context, &context.chain()?, node.optional()?).await,
+        EvmCommand::Show { id, node } => evm_status::show(context, &context.chain()?, &node, id).await,
+        EvmCommand::Send { to, amount: units, ttl, reference, execute: args } => {
+            let timeout_s = ttl.as_secs().try_into().unwrap_or(u32::MAX);
+            let act = Act::Send { to, units, timeout_s, reference: reference.unwrap_or_default() };
+            execute(context, &context.chain()?, act.body(), &args).await
+        }
+        EvmCommand::Return { to, amount, wallet } => {
+            let chain = &context.chain()?;
+            let wallet = wallet.wallet(context)?;
+            let to = to.checked(chain).await?;
+            let bridge = bridge(chain).await?;
+            if bridge.open_mandate().is_none() {
+                let why = format!("the bridge is {}, so nothing was burnt", bridge.state());
+                return Err(
+                    Failure::check("refused", why).hint("wait until `wmall evm status` shows it as open")
+                );
+            }
+            let mined =
+                TokenContract::open(&wallet.node, &bridge.token).await?.burn(&wallet, to, amount).await?;
+            Crossing::mined(&mined, to, format!("{} WMALL", wmall(amount))).print(context)
+        }
+        EvmCommand::Withdraw { to, cash, reference, node, execute: args } => {
+            let chain = &context.chain()?;
+            let vault = cash.vault(chain).await?;
+            if let Some(node) = node.optional()? {
+                VaultContract::open(&node, &vault).await?.status(At::Latest).await?.check(cash.amount)?;
+            }
+            let act = reserve::Act::Withdraw {
+                gateway: vault.gateway,
+                units: cash.amount,
+                reference: withdrawal_reference(to, &reference),
+            };
+            execute(context, chain, act.body(), &args).await
+        }
+        EvmCommand::Deposit { to, cash, wallet } => {
+            let chain = &context.chain()?;
+            let wallet = wallet.wallet(context)?;
+            let to = to.checked(chain).await?;
+            let vault = VaultContract::open(&wallet.node, &cash.vault(chain).await?).await?;
+            Crossing::mined(
+                &vault.deposit(&wallet, to, cash.amount).await?,
+                to,
+                format!("{} POINT", point(cash.amount)),
+            )
+            .print(context)
+        }
+        EvmCommand::Relay { id, wallet } => relay(context, &wallet.wallet(context)?, id).await,
+        EvmCommand::Cover { amount, execute: args } => {
+            execute(context, &context.chain()?, Act::Cover { units: amount }.body(), &args).await
+        }
+        EvmCommand::Key(command) => evm_options::key(context, command),
+        EvmCommand::Deploy { mandate, deployment, wallet, out } => {
+            deploy(context, &wallet.wallet(context)?, mandate, deployment, &out).await
+        }
+        EvmCommand::Committee { mandate, out } => {
+            let chain = &context.chain()?;
+            let bridge = bridge(chain).await?;
+            let old = bridge.mandate.ok_or_else(|| {
+                Failure::usage("no committee is in office yet")
+                    .hint("replace the first one with `wmall evm deploy`")
+            })?;
+            propose(
+                context,
+                chain,
+                Act::Appoint { token: bridge.token, mandate: mandate.mandate(old.number + 1) }.body(),
+                &out,
+            )
+            .await
+        }
+        EvmCommand::Halt { undo, out } => {
+            propose(context, &context.chain()?, Act::Halt { is_halted: !undo }.body(), &out).await
+        }
+        EvmCommand::Signer(command) => evm_daemon::run(context, Role::Signer, command).await,
+        EvmCommand::Gateway(command) => evm_daemon::run(context, Role::Gateway, command).await,
+        EvmCommand::Pause { token } => evm_daemon::pause(context, token).await,
+        EvmCommand::Resume => evm_daemon::resume(context).await,
+        EvmCommand::Vault(args) => evm_daemon::vault(context, args).await,
+    }
+}

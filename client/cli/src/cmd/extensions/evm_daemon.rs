@@ -1,0 +1,174 @@
+//! The commands of a signer's or a stablecoin gateway's operator. `--config` names the daemon's `evm.toml`.
+
+use std::net::SocketAddr;
+
+use wmall_chain_runtime::evm::{Act, EvmAddress, Token, Vault};
+use wmall_chain_runtime::reserve::MAX_DEPOSIT;
+use wmall_evm::{Config, Daemon, EvmError, EvmKey, Role, VaultContract, VaultTerms, bridge, vault_of};
+use wmall_runtime::OpsConfig;
+
+use super::evm_options::{EvmIdentity, NodeArgs};
+use crate::cmd::chain::prelude::*;
+use crate::cmd::files::{create_directory, write_secret};
+use crate::cmd::loyalty::merchant::{parse_point, point};
+use crate::cmd::nodes::role::{self, RoleCommand};
+use crate::cmd::nodes::show_config::show_config;
+
+#[derive(Debug, Args)]
+pub(crate) struct InitArgs {
+    /// Directory for evm.toml and both keys. Keys that it already has are kept.
+    #[arg(long)]
+    dir: PathBuf,
+    /// The client configuration for the ledger. [default: client.toml in that directory]
+    #[arg(long, value_name = "FILE")]
+    client: Option<PathBuf>,
+    #[command(flatten)]
+    node: NodeArgs,
+    /// Address for health and metrics.
+    #[arg(long, value_name = "IP:PORT")]
+    ops: Option<SocketAddr>,
+    /// As a signer, also relay, and pay the gas for everyone's mints.
+    #[arg(long)]
+    relay: bool,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct VaultArgs {
+    /// Address of the stablecoin's ERC-20 contract.
+    #[arg(long, value_name = "0xADDRESS")]
+    coin: EvmAddress,
+    /// The coins for one POINT, in both directions. It can never change.
+    #[arg(long, value_name = "AMOUNT")]
+    price: String,
+    /// Address of an offline key that can take the coins out, and replace the daemon's key and the limits.
+    #[arg(long, value_name = "0xADDRESS")]
+    owner: EvmAddress,
+    /// The POINT that the daemon can pay per UTC day, and the largest deposit.
+    #[arg(long, value_name = "AMOUNT", value_parser = parse_point)]
+    daily_limit: u64,
+    /// The smallest deposit or withdrawal in POINT. The gateway pays the gas of each withdrawal.
+    #[arg(long, value_name = "AMOUNT", value_parser = parse_point)]
+    minimum: u64,
+}
+
+fn init(context: &Context, args: InitArgs) -> Outcome {
+    let file = args.dir.join("evm.toml");
+    if file.exists() {
+        context.confirm(format!("{} exists, and was not changed", file.display()));
+    } else {
+        args.node.node()?;
+        let mut config = Config::default();
+        config.allow_plain_http = args.node.allow_plain_http;
+        config.relay = args.relay;
+        config.ops = args.ops.map(OpsConfig::at);
+        if let Some(client) = args.client {
+            config.client = client.canonicalize().map_err(|e| Failure::local(client.display(), &e))?;
+        }
+        create_directory(&args.dir)?;
+        write_secret(&args.dir.join(&config.rpc_file), args.node.rpc.unwrap_or_default().as_bytes())?;
+        if !args.dir.join(&config.evm_key).exists() {
+            EvmKey::generate()?.save(&args.dir.join(&config.evm_key))?;
+        }
+        if !args.dir.join(&config.key).exists() {
+            let key = KeyFile::generate().map_err(|e| Failure::local("cannot generate a key", &e))?;
+            key.save(&args.dir.join(&config.key)).map_err(|e| Failure::local("cannot save the key", &e))?;
+        }
+        replace(&file, toml::to_string(&config).map_err(|e| Failure::bad_config(&file, &e))?.as_bytes())?;
+    }
+    let config = Config::load(&file)?;
+    let account = config.account.unwrap_or(load(&config.key)?.account());
+    EvmIdentity { address: EvmKey::load(&config.evm_key)?.address(), account: Some(account.address()) }
+        .print(context)
+}
+
+fn open(context: &Context) -> Outcome<Daemon> {
+    let file = context.role_config()?;
+    let config =
+        Config::load(file).map_err(|why| Failure::from(why).hint("--config names the daemon's evm.toml"))?;
+    let chain = context.with_config(config.client.clone()).chain();
+    let chain = chain.map_err(|failure| {
+        failure.hint("`client` in evm.toml names the client configuration for the ledger")
+    })?;
+    Daemon::new(config, chain).map_err(|why| Failure::bad_config(file, &why))
+}
+
+pub(super) async fn run(context: &Context, role: Role, command: RoleCommand<InitArgs>) -> Outcome {
+    match command {
+        RoleCommand::Init(args) if args.relay && role != Role::Signer => {
+            Err(Failure::usage("only a signer relays").hint("omit --relay"))
+        }
+        RoleCommand::Init(args) => init(context, args),
+        RoleCommand::ShowConfig => show_config::<Config>(context),
+        RoleCommand::CheckConfig => {
+            open(context).and_then(|_| line("the configuration and its keys are valid"))
+        }
+        RoleCommand::Run { exit_with_parent } => {
+            let daemon = open(context)?;
+            let file = context.role_config()?;
+            let config = Config::load(file)?;
+            wmall_runtime::logging::init_node(
+                &config.log,
+                &Default::default(),
+                role.name(),
+                &daemon.wallet.key.address().to_string(),
+            );
+            role::reload_on_hangup(file, config, Config::load)?;
+            let stopped =
+                daemon.run(role, &file.with_file_name("."), role::shutdown(exit_with_parent)?).await;
+            stopped.map_err(|why| Failure::role(role.name(), &why))
+        }
+    }
+}
+
+/// Tries both sides at once, since either chain may be down.
+pub(super) async fn pause(context: &Context, token: Option<EvmAddress>) -> Outcome {
+    let daemon = open(context)?;
+    let signer = daemon.signer();
+    let on_token = async {
+        let token = match token {
+            Some(address) => {
+                Token { evm_chain: daemon.wallet.node.chain_id().await?, address, deployment: [0; 32] }
+            }
+            None => bridge(&daemon.chain).await?.token,
+        };
+        signer.pause_token(&token).await
+    };
+    let report = |side: &str, result: Result<(), EvmError>| {
+        result
+            .inspect(|()| context.confirm(format!("paused the {side}")))
+            .inspect_err(|why| eprintln!("the {side} is NOT paused: {why}"))
+    };
+    let (ledger, token) =
+        tokio::join!(async { report("ledger's side", signer.pause_ledger().await) }, async {
+            report("token", on_token.await)
+        });
+    Ok(token.and(ledger)?)
+}
+
+pub(super) async fn resume(context: &Context) -> Outcome {
+    open(context)?.signer().resume().await?;
+    context.confirm("voted to resume; once over two thirds of the signers have, a relay resumes the token");
+    Ok(())
+}
+
+pub(super) async fn vault(context: &Context, args: VaultArgs) -> Outcome {
+    let VaultArgs { coin, price, owner, daily_limit, minimum } = args;
+    let Daemon { chain, key, wallet, .. } = open(context)?;
+    let evm_chain = wallet.node.chain_id().await?;
+    let parameters = chain.module_parameters().await?;
+    if let Some(max) = parameters.iter().find(|one| one.name == MAX_DEPOSIT.name && one.value < daily_limit) {
+        let why = format!("the ledger credits at most {} POINT for one deposit", point(max.value));
+        return Err(Failure::usage(why).hint("lower --daily-limit"));
+    }
+    // Gas is spent only if the ledger would accept a vault.
+    chain.planner(&key).plan(Act::OpenVault { evm_chain, address: coin }.body()).await?;
+    let terms = VaultTerms { coin, price, owner, daily_limit, minimum };
+    let mined = VaultContract::deploy(&wallet, key.account(), &terms).await?;
+    // The ledger's record is permanent, so no reorganisation may undo the vault.
+    context.confirm("deployed the vault; waiting up to an hour until its block is final");
+    let address = wallet.node.finally_created(mined).await?;
+    chain.planner(&key).run(Act::OpenVault { evm_chain, address }.body()).await?;
+    context
+        .format
+        .print(&vault_of(&chain, &key.account()).await?, |Vault { address, .. }| address.to_string())
+}

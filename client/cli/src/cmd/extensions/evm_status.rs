@@ -1,0 +1,257 @@
+//! `wmall evm status` and `wmall evm show`.
+
+use wmall_chain_runtime::evm::{BURNS, Bridge, Mandate, Outbound, Overview, Progress, TRANSFERS, quorum};
+use wmall_chain_runtime::reserve;
+use wmall_evm::{
+    At, Mined, Node, TokenContract, TokenStatus, VaultContract, VaultStatus, approvals, bridge, overview,
+    payout_id, vault_of,
+};
+use wmall_ledger::{LedgerEvent, TransactionId};
+
+use super::evm_options::NodeArgs;
+use crate::cmd::chain::prelude::*;
+use crate::cmd::equity::units::wmall;
+use crate::cmd::loyalty::merchant::point;
+
+/// Both chains' sides of the bridge and the vaults.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct EvmStatus {
+    #[serde(flatten)]
+    ledger: Overview,
+    /// The token in the latest block. Null without an EVM node.
+    token: Option<TokenStatus>,
+    /// The vaults on that node's chain.
+    terms: Vec<VaultStatus>,
+}
+
+#[derive(Clone, Copy, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+enum CrossingState {
+    /// The committee has not signed or attested yet.
+    AwaitsSigners,
+    /// Anyone can mint it with `evm relay`.
+    AwaitsRelay,
+    /// An EVM block has it, but is not final.
+    AwaitsFinality,
+    /// The release waits for the daily limit, or for the end of a pause.
+    AwaitsRelease,
+    /// The gateway has not paid it yet.
+    AwaitsGateway,
+    /// Its deadline has passed. Unless it was minted, it will be refunded.
+    Expired,
+    Delivered,
+    Refunded,
+    /// A deposit is final, and its gateway credits it.
+    Deposited,
+}
+
+/// A transfer, a burn, a deposit or a withdrawal.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct Crossing {
+    /// The transaction that started it, on either chain.
+    id: Hex,
+    state: CrossingState,
+    to: String,
+    /// The amount with its symbol.
+    amount: String,
+    /// The deadline of a transfer to the EVM chain, in milliseconds since the Unix epoch.
+    deadline_ms: Option<u64>,
+}
+
+fn committee(label: &'static str, mandate: &Mandate) -> Vec<(&'static str, String)> {
+    let Mandate { number, signers, daily_limit, minimum } = mandate;
+    let head = format!(
+        "{number}: {} of {} sign; at least {} WMALL, and {} a day",
+        quorum(signers.len()),
+        signers.len(),
+        wmall(*minimum),
+        wmall(*daily_limit)
+    );
+    [(label, head)]
+        .into_iter()
+        .chain(signers.iter().map(|one| ("signer", format!("{}:{}", one.account.address(), one.address))))
+        .collect()
+}
+
+fn describe(EvmStatus { ledger, token, terms }: &EvmStatus) -> String {
+    let mut all = vec![("bridge", ledger.bridge.as_ref().map_or("none", Bridge::state).to_string())];
+    if let Some(bridge) = &ledger.bridge {
+        let pause = if token.is_some_and(|token| token.is_paused) { ", paused" } else { "" };
+        all.push((
+            "token",
+            format!("{} on EVM chain {}{pause}", bridge.token.address, bridge.token.evm_chain),
+        ));
+        all.push((
+            "locked",
+            format!("{} WMALL, of which {} in open transfers", wmall(bridge.locked()), wmall(bridge.pending)),
+        ));
+        all.extend(token.map(|token| ("supply", format!("{} WMALL", wmall(token.supply)))));
+        all.extend(bridge.mandate.iter().flat_map(|mandate| committee("committee", mandate)));
+        all.extend(bridge.next.iter().flat_map(|mandate| committee("appointed", mandate)));
+    }
+    for vault in &ledger.vaults {
+        all.push((
+            "vault",
+            format!("{} on EVM chain {}, of {}", vault.address, vault.evm_chain, vault.gateway.address()),
+        ));
+        for one in terms.iter().filter(|one| one.gateway == vault.gateway) {
+            all.push(("price", format!("{} of the coin {} for 1 POINT", one.price, one.coin)));
+            all.push((
+                "limits",
+                format!(
+                    "{} to {} POINT; it holds {}",
+                    point(one.minimum),
+                    point(one.daily_limit),
+                    point(one.balance)
+                ),
+            ));
+        }
+    }
+    fields(all.into_iter().chain(ledger.problems.iter().map(|problem| ("problem", problem.clone()))))
+}
+
+pub(super) async fn status(context: &Context, chain: &ChainClient, node: Option<Node>) -> Outcome {
+    let mut shown = EvmStatus { ledger: overview(chain).await?, token: None, terms: Vec::new() };
+    if let Some(node) = &node {
+        let warn = |what, why| eprintln!("warning: {what}: {why}");
+        if let Some(Bridge { token, .. }) = &shown.ledger.bridge {
+            let status = async { TokenContract::open(node, token).await?.status(At::Latest).await };
+            shown.token = status.await.map_err(|why| warn(token.address, why)).ok();
+        }
+        for vault in &shown.ledger.vaults {
+            let status = async { VaultContract::open(node, vault).await?.status(At::Latest).await };
+            shown.terms.extend(status.await.map_err(|why| warn(vault.address, why)));
+        }
+    }
+    context.format.print(&shown, describe)
+}
+
+async fn outbound(chain: &ChainClient, node: Option<Node>, transfer: Outbound) -> Outcome<Crossing> {
+    let bridge = bridge(chain).await?;
+    let is_minted = async |at| match &node {
+        Some(node) => TokenContract::open(node, &bridge.token).await?.is_minted(transfer.id, at).await,
+        None => Ok(false),
+    };
+    let deadline_ms = transfer.deadline_s * 1000;
+    let needed = quorum(bridge.mandate.as_ref().map_or(0, |mandate| mandate.signers.len()));
+    let state = match transfer.progress {
+        Progress::Minted => CrossingState::Delivered,
+        Progress::Refunded => CrossingState::Refunded,
+        _ if is_minted(At::Finalized).await? => CrossingState::Delivered,
+        _ if is_minted(At::Latest).await? => CrossingState::AwaitsFinality,
+        _ if now_ms() > deadline_ms => CrossingState::Expired,
+        _ if approvals(chain, &bridge, &transfer).await? < needed => CrossingState::AwaitsSigners,
+        _ => CrossingState::AwaitsRelay,
+    };
+    let amount = format!("{} WMALL", wmall(transfer.units));
+    Ok(Crossing {
+        id: transfer.id.into(),
+        state,
+        to: transfer.to.to_string(),
+        amount,
+        deadline_ms: Some(deadline_ms),
+    })
+}
+
+impl Crossing {
+    /// Returns a burn or a deposit that has just been mined.
+    pub(super) fn mined(mined: &Mined, to: AccountId, amount: String) -> Self {
+        Self {
+            id: mined.hash,
+            state: CrossingState::AwaitsFinality,
+            to: to.address(),
+            amount,
+            deadline_ms: None,
+        }
+    }
+
+    pub(super) fn print(&self, context: &Context) -> Outcome {
+        context.format.print(self, |one| {
+            let head = [
+                ("id", one.id.to_string()),
+                ("state", name_of(one.state)),
+                ("amount", one.amount.clone()),
+                ("to", one.to.clone()),
+            ];
+            fields(head.into_iter().chain(one.deadline_ms.map(|ms| ("deadline", time(ms)))))
+        })
+    }
+}
+
+async fn inbound(chain: &ChainClient, node: &Node, mined: &Mined) -> Outcome<Option<Crossing>> {
+    let Overview { bridge, vaults, .. } = overview(chain).await?;
+    let is_final = node.is_final(mined).await?;
+    if let Some(bridge) = bridge
+        && let Ok(token) = TokenContract::open(node, &bridge.token).await
+        && let Some(number) = token.burn_in(mined)
+    {
+        let (to, units) = token.burnt(number, At::Latest).await?;
+        let state = match chain.latest_entry(&BURNS, &number).await? {
+            _ if !is_final => CrossingState::AwaitsFinality,
+            None => CrossingState::AwaitsSigners,
+            Some(burn) if burn.released < units => CrossingState::AwaitsRelease,
+            Some(_) => CrossingState::Delivered,
+        };
+        return Ok(Some(Crossing { state, ..Crossing::mined(mined, to, format!("{} WMALL", wmall(units))) }));
+    }
+    for vault in &vaults {
+        if let Ok(vault) = VaultContract::open(node, vault).await
+            && let Some(number) = vault.deposit_in(mined)
+        {
+            let (to, units) = vault.deposited(number, At::Latest).await?;
+            let state = if is_final { CrossingState::Deposited } else { CrossingState::AwaitsFinality };
+            return Ok(Some(Crossing {
+                state,
+                ..Crossing::mined(mined, to, format!("{} POINT", point(units)))
+            }));
+        }
+    }
+    Ok(None)
+}
+
+async fn withdrawal(chain: &ChainClient, node: &Node, id: Hex) -> Outcome<Option<Crossing>> {
+    let status = chain.transaction_status(id).await?;
+    let Some((sent, proof)) = status.transaction.zip(status.receipt) else { return Ok(None) };
+    let hold = proof
+        .receipt
+        .ledger_events()
+        .find_map(|event| if let LedgerEvent::Hold { hold, .. } = event { Some(hold) } else { None });
+    let Some((reserve::Act::Withdraw { gateway, units, reference }, hold)) =
+        reserve::Act::of(&sent.unsigned.body).zip(hold)
+    else {
+        return Ok(None);
+    };
+    let holder = sent.unsigned.sender;
+    let vault = VaultContract::open(node, &vault_of(chain, &gateway).await?).await?;
+    let payout = payout_id(&holder, units, &reference);
+    let query = json!({ "is_returned": { "gateway": gateway, "withdrawal": hold } });
+    let state = if vault.is_paid(payout, At::Finalized).await? {
+        CrossingState::Delivered
+    } else if vault.is_paid(payout, At::Latest).await? {
+        CrossingState::AwaitsFinality
+    } else if chain.query_from(proof.header.sequence.0, "reserve", query).await? {
+        CrossingState::Refunded
+    } else {
+        CrossingState::AwaitsGateway
+    };
+    let to = reference.split(' ').next().unwrap_or_default().into();
+    Ok(Some(Crossing { id, state, to, amount: format!("{} POINT", point(units)), deadline_ms: None }))
+}
+
+pub(super) async fn show(context: &Context, chain: &ChainClient, node: &NodeArgs, id: Hex) -> Outcome {
+    if let Some(transfer) = chain.latest_entry(&TRANSFERS, &TransactionId(id.0)).await? {
+        return outbound(chain, node.optional()?, transfer).await?.print(context);
+    }
+    let node = &node.node()?;
+    let found = match node.mined(id).await? {
+        Some(mined) => inbound(chain, node, &mined).await?,
+        None => withdrawal(chain, node, id).await?,
+    };
+    let none = Failure::check(
+        "not_found",
+        "no block of either chain has a transfer, a burn, a deposit or a withdrawal with this id",
+    );
+    found
+        .ok_or(none.hint("give the id that `evm send`, `return`, `deposit` or `withdraw` has printed"))?
+        .print(context)
+}

@@ -1,0 +1,47 @@
+//! `wmall contract new`: writes an AssemblyScript project.
+
+use crate::cmd::files::create_directory;
+use crate::cmd::prelude::*;
+
+#[derive(Debug, Clone, Copy, ValueEnum)]
+pub(crate) enum Example {
+    StampCard,
+    JointPromotion,
+    RankedChoice,
+}
+
+macro_rules! source {
+    ($($part:literal),*) => { include_str!(concat!("../../../../contracts/", $($part),*)) };
+}
+
+macro_rules! example {
+    ($name:literal) => {
+        (source!("assembly/", $name, ".ts"), source!("scenarios/", $name, ".toml"))
+    };
+}
+
+pub(super) fn create(context: &Context, directory: &Path, example: Example) -> Outcome {
+    let (contract, scenario) = match example {
+        Example::StampCard => example!("stamp-card"),
+        Example::JointPromotion => example!("joint-promotion"),
+        Example::RankedChoice => example!("ranked-choice"),
+    };
+    let files = [
+        ("contract.ts", contract),
+        ("test.toml", scenario),
+        ("wmall.ts", source!("assembly/wmall.ts")),
+        ("host.ts", source!("assembly/host.ts")),
+        ("package.json", source!("template.json")),
+    ];
+    if let Some(taken) = files.iter().map(|(name, _)| directory.join(name)).find(|file| file.exists()) {
+        return Err(Failure::usage(format!("{} exists; nothing was written", taken.display()))
+            .hint("choose a new directory"));
+    }
+    create_directory(directory)?;
+    files.iter().try_for_each(|(name, text)| replace(&directory.join(name), text.as_bytes()))?;
+    context.confirm(format!(
+        "created {}; there, run `npm install`, `npm run build` and `wmall contract test`",
+        directory.display()
+    ));
+    Ok(())
+}

@@ -1,0 +1,200 @@
+//! Repeats the passes of a signer or a gateway, and reports their outcome to the operator and to the ledger.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+use wmall_chain_api::{Hex, KeyFile};
+use wmall_chain_runtime::evm::{Act, REPORT_EVERY_MS};
+use wmall_client::ChainClient;
+use wmall_runtime::metrics::{Metrics, set};
+use wmall_runtime::ops::Telemetry;
+use wmall_runtime::{FolderLock, Ops, Readiness, Shutdown, supervisor};
+
+use crate::config::Config;
+use crate::error::{Problems, Result, invalid};
+use crate::gateway::Gateway;
+use crate::key::EvmKey;
+use crate::ledger::submit;
+use crate::node::Node;
+use crate::queue::Queue;
+use crate::relay::relay;
+use crate::signer::Signer;
+use crate::wallet::Wallet;
+
+const PASS_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// The job of a daemon.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Role {
+    /// A member of the bridge's committee.
+    Signer,
+    /// A payment gateway with a vault.
+    Gateway,
+}
+
+impl Role {
+    /// Returns the role's name in logs and metrics.
+    pub fn name(self) -> &'static str {
+        if self == Self::Signer { "evm-signer" } else { "evm-gateway" }
+    }
+}
+
+/// The keys and clients that a [`Config`] names.
+#[non_exhaustive]
+pub struct Daemon {
+    /// The ledger's client.
+    pub chain: ChainClient,
+    /// The key of the ledger account.
+    pub key: KeyFile,
+    /// The EVM key and node.
+    pub wallet: Wallet,
+    config: Config,
+}
+
+#[derive(Clone)]
+struct Health {
+    role: Role,
+    /// The problems in the last pass of each task, or why that pass failed.
+    tasks: watch::Sender<BTreeMap<&'static str, Result<Vec<String>, String>>>,
+}
+
+impl Ops for Health {
+    fn role(&self) -> &'static str {
+        self.role.name()
+    }
+
+    fn readiness(&self) -> Readiness {
+        let tasks = self.tasks.borrow();
+        let problems =
+            Vec::from_iter(tasks.values().cloned().flat_map(|pass| pass.unwrap_or_else(|why| vec![why])));
+        match tasks.get(self.role()) {
+            None => Readiness::NotReady("the first pass has not ended".into()),
+            Some(Err(why)) => Readiness::NotReady(why.clone()),
+            Some(Ok(_)) if problems.is_empty() => Readiness::Ready,
+            Some(Ok(_)) => Readiness::Degraded(problems.join("; ")),
+        }
+    }
+}
+
+impl Daemon {
+    /// Loads the keys. This contacts neither chain.
+    pub fn new(config: Config, chain: ChainClient) -> Result<Self> {
+        let key = KeyFile::load(&config.key).map_err(invalid)?;
+        let url = wmall_runtime::text::read(&config.rpc_file)
+            .map_err(|why| invalid(format!("{}: {why}", config.rpc_file.display())))?;
+        config.ops.iter().try_for_each(|ops| ops.check_files()).map_err(invalid)?;
+        let wallet = Wallet {
+            max_fee_gwei: config.max_fee_gwei,
+            patience: Duration::from_millis(config.resend_ms),
+            replaces_pending: true,
+            ..Wallet::new(Node::new(&url, config.allow_plain_http)?, EvmKey::load(&config.evm_key)?)
+        };
+        Ok(Self { chain, key: key.for_account(config.account.unwrap_or(key.account())), wallet, config })
+    }
+
+    /// Returns the calls of a committee member.
+    pub fn signer(&self) -> Signer<'_> {
+        Signer { chain: &self.chain, key: &self.key, wallet: &self.wallet }
+    }
+
+    async fn repeat(
+        &self,
+        health: &Health,
+        task: &'static str,
+        mut pass: impl AsyncFnMut(&mut Problems) -> Result<()>,
+    ) {
+        loop {
+            let mut problems = Problems::default();
+            let result = timeout(PASS_TIMEOUT, Box::pin(pass(&mut problems)))
+                .await
+                .unwrap_or(Err(invalid("a pass took over ten minutes")));
+            let outcome = result.map(|()| problems.0).map_err(|why| format!("{task}: {why}"));
+            if health.tasks.borrow().get(task) != Some(&outcome) {
+                match &outcome {
+                    Ok(problems) if problems.is_empty() => tracing::info!(task, "healthy"),
+                    Ok(problems) => tracing::warn!(task, ?problems, "a pass has problems"),
+                    Err(error) => tracing::error!(task, error, "a pass failed; retrying"),
+                }
+            }
+            health.tasks.send_modify(|tasks| drop(tasks.insert(task, outcome)));
+            sleep(Duration::from_millis(self.config.poll_ms)).await;
+        }
+    }
+
+    /// Runs until shutdown is requested. A gateway keeps its place in the queues in `directory`.
+    pub async fn run(&self, role: Role, directory: &Path, shutdown: Shutdown) -> Result<()> {
+        let _lock = FolderLock::acquire(directory).map_err(invalid)?;
+        let metrics = Metrics::of_process(role.name()).map_err(invalid)?;
+        let gauge = |name, help| metrics.gauge(name, help).map_err(invalid);
+        let healthy = gauge("wmall_evm_healthy", "1 if the last passes had no problem.")?;
+        let finalized =
+            gauge("wmall_evm_finalized_block", "The finalized EVM block of the last complete pass.")?;
+        let queued =
+            gauge("wmall_evm_queued", "A gateway's deposits and payouts that are not final on both chains.")?;
+        let health = Health { role, tasks: watch::Sender::default() };
+        Telemetry::new(health.clone(), metrics)
+            .serve(self.config.ops.clone(), shutdown.clone())
+            .await
+            .map_err(invalid)?;
+
+        let mut queue =
+            Queue::load(directory, format!("{} {}", Hex(self.chain.genesis().id().0.0), self.key.account()));
+        let mut saved = queue.clone();
+        let working = self.repeat(&health, role.name(), async |problems| {
+            let block = match role {
+                Role::Signer => self.signer().pass(problems).await,
+                Role::Gateway => {
+                    Gateway::open(&self.chain, &self.key, &self.wallet)
+                        .await?
+                        .pass(&mut queue, self.config.lost_payouts, problems)
+                        .await
+                }
+            };
+            set(&queued, (queue.deposits.open.len() + queue.payouts.open.len()) as u64);
+            if queue != saved && problems.note("cannot write queue.json", queue.save(directory)).is_some() {
+                saved = queue.clone();
+            }
+            block.map(|number| set(&finalized, number))
+        });
+        // A stuck transaction must not delay the attestations.
+        let relaying = async {
+            if role == Role::Signer && self.config.relay {
+                let pass = async |problems: &mut Problems| {
+                    relay(&self.chain, &self.wallet, None).await.map(|done| problems.0 = done.problems)
+                };
+                self.repeat(&health, "relay", pass).await;
+            }
+        };
+        let watching = async {
+            loop {
+                supervisor::alive();
+                set(&healthy, (health.readiness() == Readiness::Ready).into());
+                sleep(Duration::from_secs(1)).await;
+            }
+        };
+        supervisor::ready();
+        shutdown.or(async { tokio::join!(working, relaying, self.report(&health), watching) }).await;
+        Ok(())
+    }
+
+    /// Tells the ledger whether the daemon is healthy, for `wmall health`.
+    async fn report(&self, health: &Health) {
+        let _ = health.tasks.subscribe().wait_for(|tasks| tasks.contains_key(health.role())).await;
+        let mut last: Option<(Instant, bool)> = None;
+        let pass = async |_: &mut Problems| {
+            let is_healthy = health.readiness() == Readiness::Ready;
+            if last.is_none_or(|(at, was)| {
+                was != is_healthy || at.elapsed() >= Duration::from_millis(REPORT_EVERY_MS)
+            }) {
+                submit(&self.chain, &self.key, Act::Report { is_healthy }.body()).await?;
+                last = Some((Instant::now(), is_healthy));
+            }
+            Ok(())
+        };
+        self.repeat(health, "report", pass).await;
+    }
+}

@@ -1,0 +1,199 @@
+//! A payment gateway for a stablecoin. It mints POINT for finalized deposits. For a withdrawal it burns first, which
+//! puts the payout into the ledger's queue, and then pays until a finalized block has the payment.
+
+use serde_json::json;
+use wmall_chain_api::KeyFile;
+use wmall_chain_runtime::evm::{Vault, payee_in};
+use wmall_chain_runtime::reserve::{
+    Act, GATEWAYS, PAYOUT_COUNTS, PAYOUTS, WITHDRAWALS, Withdrawal, payout_position,
+};
+use wmall_client::ChainClient;
+use wmall_ledger::{Position, Table, is_reserved};
+
+use crate::error::{EvmError, Problems, Result, Revert, invalid};
+use crate::ledger::{executed, find, not_found, submit, vault_of};
+use crate::node::{At, Block};
+use crate::queue::{Cursor, Queue};
+use crate::vault::{VaultContract, pay_call, payout_id};
+use crate::wallet::Wallet;
+
+/// The most withdrawals that one pass pays, so that deposits get their turn.
+const MAX_PAID: usize = 16;
+const MAX_LISTED: usize = 2048;
+
+pub(crate) struct Gateway<'a> {
+    chain: &'a ChainClient,
+    key: &'a KeyFile,
+    wallet: &'a Wallet,
+    vault: Vault,
+    contract: VaultContract<'a>,
+    finalized: Block,
+}
+
+/// Whether an error concerns one payment, and not the node or the key.
+fn is_individual(error: &EvmError) -> bool {
+    matches!(error, EvmError::Reverted(_) | EvmError::Failed(_) | EvmError::Rejected(_))
+}
+
+impl<'a> Gateway<'a> {
+    pub(crate) async fn open(chain: &'a ChainClient, key: &'a KeyFile, wallet: &'a Wallet) -> Result<Self> {
+        let vault = vault_of(chain, &key.account()).await?;
+        let contract = VaultContract::open(&wallet.node, &vault).await?;
+        Ok(Self { chain, key, wallet, vault, contract, finalized: wallet.node.block("finalized").await? })
+    }
+
+    /// Returns the number of the finalized block.
+    pub(crate) async fn pass(
+        &self,
+        queue: &mut Queue,
+        lost_payouts: u64,
+        problems: &mut Problems,
+    ) -> Result<u64> {
+        problems.note("finalized EVM blocks", self.finalized.check_recent());
+        for number in queue.deposits.advance(self.contract.status(At::Finalized).await?.deposits) {
+            if problems.note(format!("deposit {number}"), self.credit(number).await).is_some() {
+                queue.deposits.open.remove(&number);
+            }
+        }
+        let paid = self.contract.payouts().await?;
+        let burnt = self.chain.latest_entry(&PAYOUT_COUNTS, &self.vault.member).await?.unwrap_or(0);
+        let owed = self.pay_queued(&mut queue.payouts, burnt, problems).await?;
+        let unexplained = paid.saturating_sub(burnt.saturating_sub(self.vault.first_payout));
+        if unexplained > lost_payouts {
+            problems.add(format!("withdrawals are stopped: the vault has made {unexplained} payouts that the ledger lacks; see `lost_payouts`"));
+        } else if queue.payouts.has_room() && queue.payouts.next >= burnt {
+            self.take_withdrawals(owed, problems).await?;
+        }
+        let balance = self.contract.status(At::Latest).await?.balance;
+        let books = self.chain.latest_entry(&GATEWAYS, &Position(self.vault.member.into())).await?;
+        if books.is_some_and(|books| books.attested.saturating_add(owed) > balance) {
+            problems.add("the vault is worth less than the POINT that this gateway has attested");
+        }
+        Ok(self.finalized.number)
+    }
+
+    async fn credit(&self, number: u64) -> Result<()> {
+        let (to, units) = self.contract.deposited(number, At::Finalized).await?;
+        if is_reserved(&to) {
+            tracing::warn!(number, "a deposit names no account, and stays in the vault");
+            return Ok(());
+        }
+        let reference = format!("{} deposit {number}", self.vault.address);
+        let body = Act::Attest { to, units, reference: reference.clone() }.body();
+        if executed(self.chain, self.key, &reference, &body).await.is_none() {
+            submit(self.chain, self.key, body).await?;
+            tracing::info!(number, units, "credited a deposit");
+        }
+        Ok(())
+    }
+
+    async fn pay(&self, withdrawal: u64, call: Vec<u8>) -> Result<()> {
+        let mined = self.wallet.send(Some(self.vault.address), call).await?;
+        tracing::info!(withdrawal, transaction = %mined.hash, "paid a withdrawal");
+        Ok(())
+    }
+
+    /// Pays the withdrawals that are burnt, and returns the units that are still owed.
+    async fn pay_queued(&self, cursor: &mut Cursor, burnt: u64, problems: &mut Problems) -> Result<u64> {
+        let mut owed = 0;
+        cursor.next = cursor.next.max(self.vault.first_payout);
+        for number in cursor.advance(burnt) {
+            let payout = self.proven(&PAYOUTS, number).await?;
+            let payout = payout.ok_or_else(|| not_found("no validator proves a queued payout"))?;
+            let id = payout_id(&payout.holder, payout.units, &payout.reference);
+            let is_final = self.contract.is_paid(id, At::Finalized).await?;
+            // Without an address, the gateway's staff has paid in another way.
+            let Some(to) = payee_in(&payout.reference).filter(|_| !is_final) else {
+                cursor.open.remove(&number);
+                continue;
+            };
+            match self.pay(payout.id, pay_call(id, to, payout.units)).await {
+                Ok(()) | Err(EvmError::Reverted(Revert::AlreadyDone)) => {}
+                Err(why) if is_individual(&why) => {
+                    owed += payout.units;
+                    problems.add(format!(
+                        "payout 0x{id} of {} units to {to} is burnt but unpaid: {why}",
+                        payout.units
+                    ));
+                }
+                Err(why) => return Err(why),
+            }
+        }
+        Ok(owed)
+    }
+
+    async fn proven(&self, table: &Table<Position, Withdrawal>, number: u64) -> Result<Option<Withdrawal>> {
+        let at = payout_position(self.vault.member, number);
+        match self.chain.table_entry(table, &at).await {
+            Ok(found) => Ok(found),
+            // A validator that lags denies the proof of absence.
+            Err(_) => Ok(self.chain.latest_entry(table, &at).await?),
+        }
+    }
+
+    async fn open_withdrawals(&self) -> Result<Vec<Withdrawal>> {
+        let mut all = Vec::<Withdrawal>::new();
+        while all.len() < MAX_LISTED {
+            let from = all.last().map_or(0, |last| last.id.saturating_add(1));
+            let page: Vec<Withdrawal> = find(
+                self.chain,
+                "reserve",
+                json!({ "withdrawals": { "gateway": self.vault.gateway, "from": from } }),
+            )
+            .await?;
+            if page.is_empty() {
+                break;
+            }
+            all.extend(page);
+        }
+        Ok(all)
+    }
+
+    async fn take_withdrawals(&self, owed: u64, problems: &mut Problems) -> Result<()> {
+        let mut paid = 0;
+        for listed in self.open_withdrawals().await? {
+            // The list can be ahead of the proofs, or behind them. The ledger's health reports one that stays open.
+            let Ok(Some(withdrawal)) = self.proven(&WITHDRAWALS, listed.id).await else { continue };
+            let id = withdrawal.id;
+            match problems.note(format!("withdrawal {id} waits"), self.plan(&withdrawal, owed).await) {
+                None => {}
+                Some(None) => {
+                    tracing::info!(
+                        withdrawal = id,
+                        "declining a withdrawal: its address or amount cannot be paid"
+                    );
+                    submit(self.chain, self.key, Act::Decline { withdrawal: id }.body()).await?;
+                }
+                Some(Some(call)) => {
+                    submit(self.chain, self.key, Act::Pay { withdrawal: id }.body()).await?;
+                    self.pay(id, call).await?;
+                    paid += 1;
+                }
+            }
+            if paid == MAX_PAID {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the call that pays a withdrawal, or `None` to decline it. Nothing is burnt unless the call would succeed now.
+    async fn plan(
+        &self,
+        Withdrawal { holder, units, reference, .. }: &Withdrawal,
+        owed: u64,
+    ) -> Result<Option<Vec<u8>>> {
+        let status = self.contract.status(At::Latest).await?;
+        let Some(to) = payee_in(reference).filter(|_| status.check(*units).is_ok()) else { return Ok(None) };
+        let call = pay_call(payout_id(holder, *units, reference), to, *units);
+        match self.wallet.draft(Some(self.vault.address), call.clone()).await {
+            Ok(_) if status.balance < owed.saturating_add(*units) => {
+                Err(invalid("earlier payouts need the vault's coins"))
+            }
+            // A successor chain can lack the burn of a withdrawal that was paid.
+            Ok(_) | Err(EvmError::Reverted(Revert::AlreadyDone)) => Ok(Some(call)),
+            Err(EvmError::Reverted(Revert::BadRecipient | Revert::Other)) => Ok(None),
+            Err(why) => Err(why),
+        }
+    }
+}

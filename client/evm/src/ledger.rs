@@ -1,0 +1,97 @@
+//! Reads and writes the ledger's side. A query only finds work: whatever is signed or paid comes from a proof.
+
+use std::time::Duration;
+
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use wmall_chain_api::{ChainApiClient, KeyFile, Stage};
+use wmall_chain_runtime::evm::{
+    BRIDGE, Bridge, MAX_ATTESTATIONS, Matter, OpenTransfer, Overview, VAULTS, Vault, Vote,
+};
+use wmall_client::{Acknowledged, ChainClient, ChainError, PlanError, Rejection};
+use wmall_ledger::{AccountId, Body, Position};
+use wmall_runtime::clock::now_ms;
+
+use crate::error::{EvmError, Result};
+
+/// The most pages of open transfers that one pass reads.
+const MAX_PAGES: usize = 512;
+
+pub(crate) fn not_found(why: &str) -> EvmError {
+    ChainError::NotFound(why.into()).into()
+}
+
+/// Returns the bridge, proven.
+pub async fn bridge(chain: &ChainClient) -> Result<Bridge> {
+    chain
+        .latest_entry(&BRIDGE, &())
+        .await?
+        .ok_or_else(|| not_found("the council has not appointed a committee for an EVM bridge"))
+}
+
+/// Returns the bridge, the vaults and their problems, as one validator reports them.
+pub async fn overview(chain: &ChainClient) -> Result<Overview> {
+    Ok(chain.query_as("evm", json!({ "overview": { "at_ms": now_ms() } })).await?)
+}
+
+/// Returns a gateway's vault, proven.
+pub async fn vault_of(chain: &ChainClient, gateway: &AccountId) -> Result<Vault> {
+    let at = Position(chain.member(gateway).await?.id.into());
+    chain.table_entry(&VAULTS, &at).await?.ok_or_else(|| not_found("the gateway has no stablecoin vault"))
+}
+
+/// Runs a query, one time in four at a random validator, so that the nearest one cannot hide work for long.
+pub(crate) async fn find<T: DeserializeOwned>(chain: &ChainClient, module: &str, query: Value) -> Result<T> {
+    let [index] = wmall_runtime::random::bytes().map(usize::from);
+    let at_random = async {
+        let validator = chain.addresses().get(index.checked_rem(4 * chain.addresses().len())?)?;
+        serde_json::from_value(
+            chain.dial(validator).await.ok()?.query(module.into(), query.clone()).await.ok()?,
+        )
+        .ok()
+    };
+    match tokio::time::timeout(Duration::from_secs(3), at_random).await {
+        Ok(Some(found)) => Ok(found),
+        _ => Ok(chain.query_as(module, query).await?),
+    }
+}
+
+/// Returns `Some` if a block proves that the key's account has executed an action with this reference.
+pub(crate) async fn executed(chain: &ChainClient, key: &KeyFile, reference: &str, body: &Body) -> Option<()> {
+    let first = chain
+        .query("payments", json!({ "reference": { "sender": key.account(), "reference": reference } }))
+        .await
+        .ok()?;
+    let (proof, sent) = chain
+        .receipt_in_block(first["transaction"].as_str()?.parse().ok()?, first["height"].as_u64()?)
+        .await
+        .ok()?;
+    let unsigned = sent?.unsigned;
+    (proof.receipt.code == 0 && unsigned.sender == key.account() && unsigned.body == *body).then_some(())
+}
+
+pub(crate) async fn votes(chain: &ChainClient, matter: Matter) -> Result<Vec<Vote>> {
+    find(chain, "evm", json!({ "votes": matter })).await
+}
+
+pub(crate) async fn open_transfers(chain: &ChainClient) -> Result<Vec<OpenTransfer>> {
+    let mut all = Vec::<OpenTransfer>::new();
+    for pages in 1..=MAX_PAGES {
+        let from = all.last().map_or(0, |last| last.transfer.number.saturating_add(1));
+        all.extend(find::<Vec<OpenTransfer>>(chain, "evm", json!({ "open": { "from": from } })).await?);
+        if all.len() != pages * MAX_ATTESTATIONS {
+            break;
+        }
+    }
+    Ok(all)
+}
+
+/// Returns once the action's success is proven.
+pub(crate) async fn submit(chain: &ChainClient, key: &KeyFile, body: Body) -> Result<()> {
+    let planner = chain.planner(key);
+    match planner.send(planner.plan(body).await?, Stage::Final).await?.acknowledged {
+        Acknowledged::Final(proof) if proof.receipt.code == 0 => Ok(()),
+        Acknowledged::Final(proof) => Err(PlanError::Failed(Rejection::of(proof.receipt.code)).into()),
+        Acknowledged::Ordered(_) => Err(not_found("the transaction has no receipt yet")),
+    }
+}

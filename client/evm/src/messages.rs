@@ -1,0 +1,95 @@
+//! The EIP-712 messages that the committee signs. They mirror Token.sol.
+
+use std::collections::BTreeMap;
+
+use wmall_chain_runtime::evm::{Mandate, Outbound, Token, Vote, keccak, quorum};
+
+use crate::abi::Value::{self, Word};
+use crate::abi::{address, encode, uint};
+use crate::key::recover;
+
+/// A message for the token.
+#[derive(Debug, Clone, Copy)]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "the variants' descriptions cover their fields")]
+pub enum Message<'a> {
+    /// The committee with this number approves a transfer.
+    Mint { committee: u64, transfer: &'a Outbound },
+    /// This committee takes office by a deadline.
+    Handover { mandate: &'a Mandate, deadline_s: u64 },
+    /// The token's pause with this number ends.
+    Resume { committee: u64, pause: u64 },
+}
+
+fn text(text: &str) -> Value {
+    Word(keccak(text.as_bytes()))
+}
+
+pub(crate) fn signer_words(mandate: &Mandate) -> Vec<u8> {
+    encode(&Vec::from_iter(mandate.signers.iter().map(|signer| address(signer.address))))
+}
+
+/// Returns the hash by which the token names its committee.
+pub(crate) fn mandate_hash(ledger: [u8; 32], mandate: &Mandate) -> [u8; 32] {
+    Message::Handover { mandate, deadline_s: 0 }.hash(ledger)
+}
+
+impl Message<'_> {
+    fn hash(self, ledger: [u8; 32]) -> [u8; 32] {
+        keccak(&match self {
+            Self::Mint { committee, transfer } => encode(&[
+                text(
+                    "Mint(bytes32 ledger,uint64 committee,bytes32 id,address to,uint64 units,uint64 deadline)",
+                ),
+                Word(ledger),
+                uint(committee),
+                Word(transfer.id.0),
+                address(transfer.to),
+                uint(transfer.units),
+                uint(transfer.deadline_s),
+            ]),
+            Self::Handover { mandate, deadline_s } => encode(&[
+                text(
+                    "Handover(bytes32 ledger,uint64 committee,address[] signers,uint64 dailyLimit,uint64 minimum,uint64 deadline)",
+                ),
+                Word(ledger),
+                uint(mandate.number),
+                Word(keccak(&signer_words(mandate))),
+                uint(mandate.daily_limit),
+                uint(mandate.minimum),
+                uint(deadline_s),
+            ]),
+            Self::Resume { committee, pause } => encode(&[
+                text("Resume(bytes32 ledger,uint64 committee,uint64 pause)"),
+                Word(ledger),
+                uint(committee),
+                uint(pause),
+            ]),
+        })
+    }
+
+    /// Returns the digest to sign, which binds both chains and the contract.
+    pub fn digest(self, ledger: [u8; 32], token: &Token) -> [u8; 32] {
+        let domain = encode(&[
+            text("EIP712Domain(string name,string version,uint256 chainId,address verifyingContract)"),
+            text("WMALL"),
+            text("1"),
+            uint(token.evm_chain),
+            address(token.address),
+        ]);
+        keccak(&[&[0x19, 1][..], &keccak(&domain), &self.hash(ledger)].concat())
+    }
+}
+
+/// Returns the committee's valid signatures of a digest, in the order that the token expects.
+pub(crate) fn valid_signatures<'a>(digest: &[u8; 32], mandate: &Mandate, votes: &'a [Vote]) -> Vec<&'a [u8]> {
+    let signatures = votes.iter().filter_map(|vote| vote.attestation.signature());
+    let authors = BTreeMap::from_iter(
+        signatures.filter_map(|signature| Some((recover(digest, signature)?, signature))),
+    );
+    mandate.signers.iter().filter_map(|signer| authors.get(&signer.address).copied()).collect()
+}
+
+pub(crate) fn certificate(digest: &[u8; 32], mandate: &Mandate, votes: &[Vote]) -> Option<Vec<u8>> {
+    Some(valid_signatures(digest, mandate, votes).get(..quorum(mandate.signers.len()))?.concat())
+}

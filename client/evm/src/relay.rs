@@ -1,0 +1,97 @@
+//! Carries the committee's signatures from the ledger to the token. A relay is not trusted, and only pays for gas.
+
+use schemars::JsonSchema;
+use serde::Serialize;
+use wmall_chain_runtime::evm::{Bridge, Matter, OpenTransfer, Outbound};
+use wmall_client::ChainClient;
+use wmall_ledger::TransactionId;
+
+use crate::error::{EvmError, Problems, Result, Revert};
+use crate::ledger::{bridge, open_transfers, votes};
+use crate::messages::{Message, certificate, valid_signatures};
+use crate::node::At;
+use crate::token::TokenContract;
+use crate::wallet::Wallet;
+
+/// The result of one pass of a relay.
+#[derive(Debug, Default, Serialize, JsonSchema)]
+#[schemars(rename = "EvmRelayed")]
+#[non_exhaustive]
+pub struct Relayed {
+    /// The mints, handovers and resumptions that it sent.
+    pub sent: u64,
+    /// The transfers that lack signatures, or wait for the end of a pause or a new day.
+    pub waiting: u64,
+    /// The first transfers that the token rejected, each with the cause.
+    pub problems: Vec<String>,
+}
+
+/// Returns how many signers have validly approved a transfer.
+pub async fn approvals(chain: &ChainClient, bridge: &Bridge, transfer: &Outbound) -> Result<usize> {
+    let votes = votes(chain, Matter::Approval(transfer.id)).await?;
+    Ok(bridge.mandate.as_ref().map_or(0, |mandate| {
+        let digest =
+            Message::Mint { committee: mandate.number, transfer }.digest(bridge.ledger, &bridge.token);
+        valid_signatures(&digest, mandate, &votes).len()
+    }))
+}
+
+/// Sends all that a quorum has signed, or `only` one transfer. A later pass repeats what a reorganisation has undone.
+pub async fn relay(chain: &ChainClient, wallet: &Wallet, only: Option<TransactionId>) -> Result<Relayed> {
+    let bridge = bridge(chain).await?;
+    let token = TokenContract::open(&wallet.node, &bridge.token).await?;
+    let mut status = token.status(At::Latest).await?;
+    let mut done = Relayed::default();
+    let Some(mandate) = bridge.mandate.as_ref().filter(|mandate| mandate.number == status.committee) else {
+        return Ok(done);
+    };
+    let committee = mandate.number;
+    let digest = |message: Message<'_>| message.digest(bridge.ledger, &bridge.token);
+    let deadline_s = bridge.handover_deadline_s();
+    if let Some(next) =
+        bridge.next.as_ref().filter(|_| only.is_none() && wmall_runtime::clock::now_ms() / 1000 < deadline_s)
+    {
+        let votes = votes(chain, Matter::Handover).await?;
+        if let [Some(old), Some(new)] = [mandate, next]
+            .map(|of| certificate(&digest(Message::Handover { mandate: next, deadline_s }), of, &votes))
+        {
+            // The new committee signs everything else again.
+            return token
+                .hand_over(wallet, next, deadline_s, old, new)
+                .await
+                .map(|_| Relayed { sent: 1, ..done });
+        }
+    }
+    if status.is_paused {
+        let message = digest(Message::Resume { committee, pause: status.pauses });
+        if let Some(signatures) = certificate(&message, mandate, &votes(chain, Matter::Resumption).await?) {
+            token.resume(wallet, signatures).await?;
+            status.is_paused = false;
+            done.sent += 1;
+        }
+    }
+    let is_open = !status.is_paused && bridge.open_mandate().is_some();
+    let mut problems = Problems::default();
+    for OpenTransfer { transfer, votes, .. } in &open_transfers(chain).await? {
+        if only.is_some_and(|id| id != transfer.id) || token.is_minted(transfer.id, At::Latest).await? {
+            continue;
+        }
+        let message = digest(Message::Mint { committee, transfer });
+        let Some(signatures) = is_open.then(|| certificate(&message, mandate, votes)).flatten() else {
+            done.waiting += 1;
+            continue;
+        };
+        match token.mint(wallet, transfer, signatures).await {
+            Ok(_) => done.sent += 1,
+            Err(EvmError::Reverted(Revert::Expired)) => {}
+            Err(EvmError::Reverted(Revert::OutsideLimits | Revert::Paused)) => done.waiting += 1,
+            // Another relay was faster.
+            Err(_) if token.is_minted(transfer.id, At::Latest).await? => {}
+            Err(why @ (EvmError::Reverted(_) | EvmError::Failed(_))) => {
+                problems.add(format!("transfer {}: {why}", transfer.id))
+            }
+            Err(why) => return Err(why),
+        }
+    }
+    Ok(Relayed { problems: problems.0, ..done })
+}

@@ -1,0 +1,180 @@
+//! Sends EIP-1559 transactions one at a time. A stuck one is replaced with higher fees under the same nonce, so at most
+//! one version executes.
+
+use std::time::{Duration, Instant};
+
+use alloy_rlp::{Encodable, encode_list};
+use serde_json::json;
+use wmall_chain_api::Hex;
+use wmall_chain_runtime::evm::{EvmAddress, keccak};
+
+use crate::error::{EvmError, Result};
+use crate::key::{EvmKey, RECOVERY_OFFSET};
+use crate::node::{Mined, Node, hex};
+
+const GWEI: u128 = 1_000_000_000;
+const POLL: Duration = Duration::from_millis(500);
+
+/// A key that sends transactions.
+#[derive(Clone)]
+#[non_exhaustive]
+pub struct Wallet {
+    /// The node that gets them.
+    pub node: Node,
+    /// The key that signs them and pays for gas.
+    pub key: EvmKey,
+    /// The highest price of gas.
+    pub max_fee_gwei: u64,
+    /// The wait before the fees are raised.
+    pub patience: Duration,
+    /// The wait before a transaction is [in doubt](EvmError::InDoubt).
+    pub timeout: Duration,
+    /// Whether a new transaction replaces the key's pending one. A daemon can repeat all that it sends.
+    pub replaces_pending: bool,
+}
+
+pub(crate) struct Draft {
+    chain: u64,
+    nonce: u64,
+    tip: u128,
+    max_fee: u128,
+    gas: u64,
+    to: Option<EvmAddress>,
+    data: Vec<u8>,
+}
+
+impl Draft {
+    fn signed(&self, key: &EvmKey) -> Vec<u8> {
+        let to = self.to.as_ref().map_or(&[][..], |to| &to.0);
+        let no_accesses = Vec::<u64>::new();
+        let fields: [&dyn Encodable; 9] = [
+            &self.chain,
+            &self.nonce,
+            &self.tip,
+            &self.max_fee,
+            &self.gas,
+            &to,
+            &0u8,
+            &&self.data[..],
+            &no_accesses,
+        ];
+        let typed = |signature: &[&dyn Encodable]| {
+            let mut bytes = vec![2];
+            encode_list::<_, dyn Encodable>(&[&fields, signature].concat(), &mut bytes);
+            bytes
+        };
+        let signature = key.sign(&keccak(&typed(&[])));
+        // RLP writes integers without leading zeros.
+        let [r, s] = [&signature[..32], &signature[32..64]]
+            .map(|half| &half[half.iter().take_while(|byte| **byte == 0).count()..]);
+        typed(&[&(signature[64] - RECOVERY_OFFSET), &r, &s])
+    }
+}
+
+impl Wallet {
+    /// The default of `max_fee_gwei`.
+    pub const MAX_FEE_GWEI: u64 = 200;
+
+    /// Returns a wallet for a person's commands.
+    pub fn new(node: Node, key: EvmKey) -> Self {
+        Self {
+            node,
+            key,
+            max_fee_gwei: Self::MAX_FEE_GWEI,
+            patience: Duration::from_secs(60),
+            timeout: Duration::from_secs(300),
+            replaces_pending: false,
+        }
+    }
+
+    fn cap(&self) -> u128 {
+        u128::from(self.max_fee_gwei) * GWEI
+    }
+
+    async fn nonce(&self, tag: &str) -> Result<u64> {
+        self.node.number("eth_getTransactionCount", json!([self.key.address(), tag])).await
+    }
+
+    /// Fails unless the key can pay this much for gas.
+    pub(crate) async fn check_funds(&self, wei: u128) -> Result<()> {
+        let balance: u128 = self.node.number("eth_getBalance", json!([self.key.address(), "latest"])).await?;
+        if balance < wei { Err(EvmError::NoGas(self.key.address())) } else { Ok(()) }
+    }
+
+    /// Checks that a transaction would succeed now, and that the key can pay for it.
+    pub(crate) async fn draft(&self, to: Option<EvmAddress>, data: Vec<u8>) -> Result<Draft> {
+        let nonce = self.nonce(if self.replaces_pending { "latest" } else { "pending" }).await?;
+        let call = json!([{ "from": self.key.address(), "to": to, "data": hex(&data) }, "latest"]);
+        let gas = u64::from(self.node.number::<u32>("eth_estimateGas", call).await?) * 5 / 4;
+        let base_fee = self.node.block("latest").await?.base_fee;
+        if base_fee > self.cap() {
+            return Err(EvmError::TooExpensive(base_fee / GWEI));
+        }
+        let tip = self.cap().min(self.node.number("eth_maxPriorityFeePerGas", json!([])).await?);
+        // Half of the way to the limit stays free for replacements.
+        let max_fee = (base_fee + base_fee.min((self.cap() - base_fee) / 2) + tip).min(self.cap());
+        self.check_funds(max_fee * u128::from(gas)).await?;
+        Ok(Draft { chain: self.node.chain_id().await?, nonce, tip, max_fee, gas, to, data })
+    }
+
+    /// Nodes accept a replacement whose two fees are a tenth higher. Returns false if that exceeds the limit.
+    async fn raise(&self, draft: &mut Draft) -> bool {
+        let raised = |fee: u128| fee + fee / 4 + 1;
+        if draft.max_fee + draft.max_fee / 10 >= self.cap() {
+            return false;
+        }
+        let base_fee = self.node.block("latest").await.map_or(0, |block| block.base_fee);
+        draft.tip = raised(draft.tip).min(self.cap());
+        draft.max_fee = raised(draft.max_fee).max(2 * base_fee + draft.tip).min(self.cap());
+        true
+    }
+
+    /// Returns the version of a transaction that has used its nonce, if the nonce is used.
+    async fn outcome(&self, nonce: u64, versions: &[Hex]) -> Result<Option<Option<Mined>>> {
+        if self.nonce("latest").await? <= nonce {
+            return Ok(None);
+        }
+        for hash in versions.iter().rev() {
+            if let Some(mined) = self.node.mined(*hash).await? {
+                return Ok(Some(Some(mined)));
+            }
+        }
+        Ok(Some(None))
+    }
+
+    /// Sends a call, or without `to` creates a contract, and waits until a block has it.
+    pub async fn send(&self, to: Option<EvmAddress>, data: Vec<u8>) -> Result<Mined> {
+        let mut draft = self.draft(to, data).await?;
+        let nonce = draft.nonce;
+        let started = Instant::now();
+        let mut versions = Vec::new();
+        loop {
+            let signed = draft.signed(&self.key);
+            match self.node.request("eth_sendRawTransaction", json!([hex(&signed)])).await {
+                Err(rejected @ EvmError::Rejected(_)) if versions.is_empty() => {
+                    // A transaction from before a restart may have higher fees.
+                    let is_outbid = self.replaces_pending
+                        && (self.nonce("latest").await?..self.nonce("pending").await?).contains(&nonce);
+                    if is_outbid && self.raise(&mut draft).await {
+                        continue;
+                    }
+                    return Err(rejected);
+                }
+                // Without a response, the node may still have the transaction.
+                _ => versions.push(Hex(keccak(&signed))),
+            }
+            let in_doubt = EvmError::InDoubt { hash: Hex(keccak(&signed)), nonce };
+            let sent = Instant::now();
+            while sent.elapsed() < self.patience {
+                match self.outcome(nonce, &versions).await {
+                    Ok(Some(Some(mined))) => return Ok(mined),
+                    Err(failed @ EvmError::Failed(_)) => return Err(failed),
+                    Ok(Some(None)) if self.replaces_pending => return Err(in_doubt),
+                    _ if started.elapsed() > self.timeout => return Err(in_doubt),
+                    _ => tokio::time::sleep(POLL).await,
+                }
+            }
+            self.raise(&mut draft).await;
+        }
+    }
+}

@@ -1,0 +1,84 @@
+//! The members' contracts. Only its owner and auditors see a contract's keys.
+
+use serde_json::json;
+use wmall_chain_api::Hex;
+use wmall_chain_runtime::Audience;
+use wmall_chain_runtime::contracts::{Contract, Slot, account_of};
+use wmall_pages::{Block, Cell, Document};
+
+use crate::cells::{self, badge};
+use crate::error::{Result, not_found};
+use crate::http::Params;
+use crate::language::tr;
+use crate::site::Visit;
+
+const ROWS: usize = 50;
+
+fn state(contract: &Contract) -> Cell {
+    badge(contract.state(), if contract.is_enabled { "stable" } else { "danger" })
+}
+
+async fn from(visit: &Visit<'_>, id: u32) -> Result<Vec<Contract>> {
+    visit.query("contracts", json!({ "contracts": { "from": id } })).await
+}
+
+pub(super) async fn list(visit: &Visit<'_>, query: &Params) -> Result<Document> {
+    let all = from(visit, query.optional("from")?.unwrap_or(0)).await?;
+    let rows = all.iter().take(ROWS).map(|one| {
+        [
+            Cell::new(one.id, one.id),
+            cells::words(&one.name).link(format!("/contracts/{}", one.id)),
+            visit.account(&one.owner),
+            state(one),
+        ]
+    });
+    let table = Block::table(
+        ("contracts", "No member has deployed a contract."),
+        ["id", "name", "owner", "state"],
+        rows,
+    );
+    let next = all.get(ROWS).map(|one| ("next", format!("/contracts?from={}", one.id)));
+    Ok(Document::new("Contracts").section("", [table, Block::Links(Vec::from_iter(next))]))
+}
+
+pub(super) async fn page(visit: &Visit<'_>, id: u32, query: &Params) -> Result<Document> {
+    let one = from(visit, id)
+        .await?
+        .into_iter()
+        .find(|one| one.id == id)
+        .ok_or_else(|| not_found("there is no such contract"))?;
+    let facts = Block::Facts(vec![
+        ("state", state(&one)),
+        ("owner", visit.account(&one.owner)),
+        ("account", cells::id(account_of(id).address())),
+        ("code_hash", cells::id(Hex(one.code))),
+        ("methods", Cell::new(one.methods.join(", "), one.methods.clone()).class("words")),
+    ]);
+    let call = visit.forms(if one.is_enabled { &["call_contract"] } else { &[] }, &format!("?contract={id}"));
+    let page = Document::new(tr!("Contract {}: {}", id, one.name)).section("", [facts, call]);
+    if !visit.viewer.may_see(Audience::Account(one.owner)) {
+        return Ok(page);
+    }
+    // Hexadecimal digits keep the spaces around a key.
+    let after = data_encoding::HEXLOWER
+        .decode(query.text("after").as_bytes())
+        .ok()
+        .and_then(|key| String::from_utf8(key).ok());
+    let after = after.filter(|key| !key.is_empty());
+    let slots: Vec<Slot> = visit
+        .query("contracts", json!({ "slots": { "contract": id, "owner": one.owner, "after": after } }))
+        .await?;
+    let rows = slots.iter().take(ROWS).map(|slot| [cells::words(&slot.key), cells::words(&slot.value)]);
+    let next = (slots.len() > ROWS).then(|| {
+        (
+            "next",
+            format!(
+                "/contracts/{id}?after={}",
+                data_encoding::HEXLOWER.encode(slots[ROWS - 1].key.as_bytes())
+            ),
+        )
+    });
+    let table =
+        Block::table(("slots", "The contract has stored nothing."), ["stored_key", "stored_value"], rows);
+    Ok(page.section("Storage", [table, Block::Links(Vec::from_iter(next))]))
+}

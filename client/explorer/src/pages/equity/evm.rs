@@ -1,0 +1,47 @@
+//! The ledger's side of the EVM bridge, and the stablecoin vaults.
+
+use serde_json::json;
+use wmall_chain_runtime::evm::Overview;
+use wmall_pages::{Block, Cell, Document};
+
+use super::shares::start;
+use crate::cells::{self, badge};
+use crate::error::Result;
+use crate::site::Visit;
+
+pub(crate) async fn page(visit: &Visit<'_>) -> Result<Document> {
+    let Overview { bridge, vaults, .. } = visit.query("evm", json!({ "overview": { "at_ms": 0 } })).await?;
+    let mut blocks = vec![Block::text("The contracts on the EVM chain are unaudited.")];
+    match bridge.zip(visit.names.wmall()) {
+        None => blocks.push(Block::text("This chain has no bridge to an EVM chain.")),
+        Some((bridge, wmall)) => {
+            let is_open = bridge.open_mandate().is_some();
+            let limits = bridge
+                .mandate
+                .iter()
+                .flat_map(|one| [("minimum", one.minimum), ("daily_limit", one.daily_limit)]);
+            let mut facts = vec![
+                (
+                    "state",
+                    if is_open { badge("running", "stable") } else { badge(bridge.state(), "warning") },
+                ),
+                ("evm_chain", Cell::text(bridge.token.evm_chain)),
+                ("token_contract", cells::id(bridge.token.address)),
+            ];
+            facts.extend(
+                limits
+                    .chain([("locked", bridge.locked())])
+                    .map(|(name, units)| (name, visit.names.amount_cell(wmall, units))),
+            );
+            blocks
+                .extend([Block::Facts(facts), visit.forms(if is_open { &["send_to_evm"] } else { &[] }, "")]);
+        }
+    }
+    let rows = vaults
+        .iter()
+        .map(|one| [visit.account(&one.gateway), Cell::text(one.evm_chain), cells::id(one.address)]);
+    let table =
+        Block::table(("vaults", "No gateway pays in a stablecoin."), ["gateway", "evm_chain", "vault"], rows);
+    let form = visit.forms(if vaults.is_empty() { &[] } else { &["withdraw_stablecoin"] }, "");
+    Ok(start("ERC-20").section("", blocks).section("Stablecoins", [table, form]))
+}
