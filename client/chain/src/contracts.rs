@@ -1,6 +1,6 @@
 //! Reads contracts, and tries their calls. The planner sends them.
 
-use serde_json::{Value, json};
+use serde_json::json;
 use wmall_base::clock::now_ms;
 use wmall_chain_runtime::contracts::{
     Act, CONTRACTS, Call, Contract, MAX_LIMIT, SLOTS, Trial, slot_position,
@@ -61,10 +61,7 @@ impl ChainClient {
         caller: AccountId,
         reference: String,
     ) -> Result<Body, PlanError> {
-        let first_use = json!({ "reference": { "sender": caller, "reference": reference } });
-        let height = self.newest_final().await.unwrap_or(0);
-        let is_retry = !reference.is_empty()
-            && self.query_from::<Value>(height, "payments", first_use).await?.is_object();
+        let is_retry = !reference.is_empty() && self.reference(&caller, &reference).await?.is_some();
         // A retry does not run the contract, so it needs no work.
         let limit =
             if is_retry { 0 } else { self.try_contract(&call, Some(caller)).await?.limit.min(MAX_LIMIT) };

@@ -11,7 +11,7 @@ use wmall_client::ChainClient;
 use wmall_ledger::{Position, Table, is_reserved};
 
 use crate::error::{EvmError, Problems, Result, Revert, invalid};
-use crate::ledger::{executed, find, not_found, submit, vault_of};
+use crate::ledger::{find, not_found, submit, vault_of};
 use crate::node::{At, Block};
 use crate::queue::{Cursor, Queue};
 use crate::vault::{VaultContract, pay_call, payout_id};
@@ -79,9 +79,8 @@ impl<'a> Gateway<'a> {
             return Ok(());
         }
         let reference = format!("{} deposit {number}", self.vault.address);
-        let body = Act::Attest { to, units, reference: reference.clone() }.body();
-        if executed(self.chain, self.key, &reference, &body).await.is_none() {
-            submit(self.chain, self.key, body).await?;
+        if self.chain.reference(&self.key.account(), &reference).await?.is_none() {
+            submit(self.chain, self.key, Act::Attest { to, units, reference }.body()).await?;
             tracing::info!(number, units, "credited a deposit");
         }
         Ok(())

@@ -56,20 +56,6 @@ pub(crate) async fn find<T: DeserializeOwned>(chain: &ChainClient, module: &str,
     }
 }
 
-/// Returns `Some` if a block proves that the key's account has executed an action with this reference.
-pub(crate) async fn executed(chain: &ChainClient, key: &KeyFile, reference: &str, body: &Body) -> Option<()> {
-    let first = chain
-        .query("payments", json!({ "reference": { "sender": key.account(), "reference": reference } }))
-        .await
-        .ok()?;
-    let (proof, sent) = chain
-        .receipt_in_block(first["transaction"].as_str()?.parse().ok()?, first["height"].as_u64()?)
-        .await
-        .ok()?;
-    let unsigned = sent?.unsigned;
-    (proof.receipt.code == 0 && unsigned.sender == key.account() && unsigned.body == *body).then_some(())
-}
-
 pub(crate) async fn votes(chain: &ChainClient, matter: Matter) -> Result<Vec<Vote>> {
     find(chain, "evm", json!({ "votes": matter })).await
 }

@@ -149,7 +149,7 @@ impl Signer<'_> {
                 bridge.mandates().any(|mandate| mandate_hash(bridge.ledger, mandate) == latest.mandate.0),
                 "the token has a committee that the ledger does not know",
             ),
-            (!latest.is_paused, "the token is paused"),
+            (!latest.is_paused || bridge.paused_by.is_some(), "the token is paused"),
         ];
         checks.into_iter().filter(|(holds, _)| !holds).for_each(|(_, problem)| problems.add(problem));
         Ok(())
@@ -165,9 +165,7 @@ impl Signer<'_> {
         let own = view.bridge.mandates().find(|mandate| mandate.has(&self.key.account()));
         let own = own.ok_or_else(|| invalid("this signer's account is not on the committee"))?;
         problems.note("the next committee", self.succession(&view, own).await);
-        if let unbacked @ 1.. =
-            view.status.minted.saturating_sub(view.bridge.minted.saturating_add(view.bridge.pending))
-        {
+        if let unbacked @ 1.. = view.status.unbacked(&view.bridge) {
             let amount = show_trimmed(unbacked, WMALL_DECIMALS);
             problems.add(format!(
                 "the token has minted {amount} WMALL more than the ledger has locked; transfers are stopped"

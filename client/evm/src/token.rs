@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::Serialize;
 use wmall_chain_api::Hex;
-use wmall_chain_runtime::evm::{EvmAddress, Mandate, Outbound, Token};
+use wmall_chain_runtime::evm::{Bridge, EvmAddress, Mandate, Outbound, Token};
 use wmall_ledger::json::Decimal;
 use wmall_ledger::{AccountId, TransactionId};
 
@@ -40,6 +40,13 @@ pub struct TokenStatus {
     /// The tokens that exist.
     #[serde(with = "Decimal")]
     pub supply: u64,
+}
+
+impl TokenStatus {
+    /// Returns the units that were minted without WMALL on the ledger. Read the ledger after the token.
+    pub fn unbacked(&self, bridge: &Bridge) -> u64 {
+        self.minted.saturating_sub(bridge.minted.saturating_add(bridge.pending))
+    }
 }
 
 fn signers(mandate: &Mandate) -> Value {

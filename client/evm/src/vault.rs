@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::Serialize;
 use wmall_chain_api::{Hex, parse_amount};
-use wmall_chain_runtime::evm::{EvmAddress, Vault, keccak};
+use wmall_chain_runtime::evm::{EvmAddress, Vault, VaultQuote, keccak};
 use wmall_chain_runtime::point::POINT_DECIMALS;
 use wmall_chain_runtime::show_trimmed;
 use wmall_ledger::AccountId;
@@ -102,12 +102,17 @@ impl<'a> VaultContract<'a> {
     }
 
     /// Creates a vault whose daemon has the wallet's key.
-    pub async fn deploy(wallet: &Wallet, gateway: AccountId, terms: &VaultTerms) -> Result<Mined> {
+    pub async fn deploy(
+        wallet: &Wallet,
+        gateway: AccountId,
+        terms: &VaultTerms,
+    ) -> Result<(Mined, VaultQuote)> {
         let VaultTerms { coin, owner, daily_limit, minimum, .. } = *terms;
         if owner == wallet.key.address() {
             return Err(invalid("the vault's owner must not be the daemon's key"));
         }
-        let rate = parse_amount(&terms.price, price_decimals(&wallet.node, coin).await?);
+        let decimals = price_decimals(&wallet.node, coin).await?;
+        let rate = parse_amount(&terms.price, decimals);
         let rate = rate.map_err(|why| invalid(format!("the price does not fit this coin: {why}")))?;
         let arguments = encode(&[
             Word(gateway.0),
@@ -118,7 +123,7 @@ impl<'a> VaultContract<'a> {
             uint(minimum),
         ]);
         let code = [&include_bytes!("../../contracts/build/Vault.bin")[..], &arguments].concat();
-        wallet.send(None, code).await
+        Ok((wallet.send(None, code).await?, VaultQuote { coin, price: rate, decimals, minimum }))
     }
 
     /// Returns the vault's state.

@@ -202,6 +202,8 @@ fn wmall_crosses_once_despite_reorganisations_kills_and_a_lying_signer() {
     both.until("all is settled", |status| {
         status["bridge"]["pending"] == "0" && status["problems"] == json!([])
     });
+    let cover = format!("evm cover --amount 1 --rpc {}", both.url);
+    assert_says(&shop.fails(cluster, &words(&cover)), "only 0 WMALL is unbacked");
     assert_eq!([ETHERS, &own].map(|holder| both.balance(&token, holder)), [45 * MILLION, 30 * MILLION]);
     assert_eq!(
         alice.balance(cluster, cluster.json(&["equity", "show"])["asset"].as_u64().unwrap()),

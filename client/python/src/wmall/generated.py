@@ -271,6 +271,7 @@ EvmAttestation = (
     | EvmAttestation_Installed
     | EvmAttestation_Resume
 )
+EvmVaultQuote = TypedDict("EvmVaultQuote", {"coin": bytes, "price": int, "decimals": int, "minimum": int})
 EvmAct_AppointFields = TypedDict("EvmAct_AppointFields", {"token": EvmToken, "mandate": EvmMandate})
 EvmAct_Appoint = TypedDict("EvmAct_Appoint", {"appoint": EvmAct_AppointFields})
 EvmAct_HaltFields = TypedDict("EvmAct_HaltFields", {"is_halted": bool})
@@ -280,7 +281,7 @@ EvmAct_Send = TypedDict("EvmAct_Send", {"send": EvmAct_SendFields})
 EvmAct_Attest = TypedDict("EvmAct_Attest", {"attest": list[EvmAttestation]})
 EvmAct_ReportFields = TypedDict("EvmAct_ReportFields", {"is_healthy": bool})
 EvmAct_Report = TypedDict("EvmAct_Report", {"report": EvmAct_ReportFields})
-EvmAct_OpenVaultFields = TypedDict("EvmAct_OpenVaultFields", {"evm_chain": int, "address": bytes})
+EvmAct_OpenVaultFields = TypedDict("EvmAct_OpenVaultFields", {"evm_chain": int, "address": bytes, "quote": EvmVaultQuote})
 EvmAct_OpenVault = TypedDict("EvmAct_OpenVault", {"open_vault": EvmAct_OpenVaultFields})
 EvmAct_CoverFields = TypedDict("EvmAct_CoverFields", {"units": int})
 EvmAct_Cover = TypedDict("EvmAct_Cover", {"cover": EvmAct_CoverFields})
@@ -300,7 +301,7 @@ EvmProgress = (
 )
 EvmOutbound = TypedDict("EvmOutbound", {"id": str, "number": int, "to": bytes, "units": int, "sent_ms": int, "deadline_s": int, "progress": EvmProgress})
 EvmBurn = TypedDict("EvmBurn", {"to": str, "units": int, "released": int})
-EvmVault = TypedDict("EvmVault", {"gateway": str, "member": int, "evm_chain": int, "address": bytes, "first_payout": int})
+EvmVault = TypedDict("EvmVault", {"gateway": str, "member": int, "evm_chain": int, "address": bytes, "quote": EvmVaultQuote, "first_payout": int})
 ExchangeFeeMode = (
     Literal["settled", "spread"]
 )
@@ -1056,6 +1057,7 @@ LAYOUTS: dict[str, list[Any]] = {
         "installed": ["struct", {"token": "EvmToken", "mandate": "EvmMandate"}],
         "resume": ["struct", {"pause": "u64", "signature": "bytes"}],
     }],
+    "EvmVaultQuote": ["struct", {"coin": ["fixed", 20], "price": "u64", "decimals": "u8", "minimum": "u64"}],
     "EvmAct": ["enum", {
         "appoint": ["struct", {"token": "EvmToken", "mandate": "EvmMandate"}],
         "halt": ["struct", {"is_halted": "bool"}],
@@ -1063,7 +1065,7 @@ LAYOUTS: dict[str, list[Any]] = {
         "attest": ["list", "EvmAttestation"],
         "pause": "unit",
         "report": ["struct", {"is_healthy": "bool"}],
-        "open_vault": ["struct", {"evm_chain": "u64", "address": ["fixed", 20]}],
+        "open_vault": ["struct", {"evm_chain": "u64", "address": ["fixed", 20], "quote": "EvmVaultQuote"}],
         "cover": ["struct", {"units": "u64"}],
     }],
     "EvmBridge": ["struct", {"ledger": ["fixed", 32], "token": "EvmToken", "mandate": ["option", "EvmMandate"], "next": ["option", "EvmMandate"], "appointed_ms": "u64", "paused_by": ["option", "account"], "pauses": "u64", "is_halted": "bool", "transfers": "u64", "next_burn": "u64", "pending": "u64", "minted": "u64", "released": "u64", "day": "u64", "sent_today": "u64", "released_today": "u64"}],
@@ -1074,7 +1076,7 @@ LAYOUTS: dict[str, list[Any]] = {
     }],
     "EvmOutbound": ["struct", {"id": "id", "number": "u64", "to": ["fixed", 20], "units": "u64", "sent_ms": "u64", "deadline_s": "u64", "progress": "EvmProgress"}],
     "EvmBurn": ["struct", {"to": "account", "units": "u64", "released": "u64"}],
-    "EvmVault": ["struct", {"gateway": "account", "member": "u32", "evm_chain": "u64", "address": ["fixed", 20], "first_payout": "u64"}],
+    "EvmVault": ["struct", {"gateway": "account", "member": "u32", "evm_chain": "u64", "address": ["fixed", 20], "quote": "EvmVaultQuote", "first_payout": "u64"}],
     "ExchangeFeeMode": ["enum", {
         "settled": "unit",
         "spread": "unit",
@@ -1624,7 +1626,7 @@ RESULT_CODES: dict[int, tuple[str, str]] = {
     1613: ("no_effect", "the seats have cancelled the proposal"),
     1614: ("no_effect", "the proposal has not passed, or is no longer waiting for its execution"),
     1615: ("no_effect", "a proposal with a script takes a ballot, and any other takes yes or no"),
-    1616: ("no_effect", "a script counts at most 1,024 ballots"),
+    1616: ("no_effect", "a script counts at most 1,000 ballots"),
     1700: ("no_effect", "the merchant has not opened a shop"),
     1701: ("no_effect", "the shop is closed, or its stake is too low"),
     1702: ("no_effect", "the shop does not sell this product or variant"),
@@ -1678,6 +1680,7 @@ RESULT_CODES: dict[int, tuple[str, str]] = {
     2407: ("no_effect", "the method does not take the attached asset"),
     2408: ("no_effect", "a voting script needs the methods `ballot` and `tally`, and must not access the ledger"),
     2409: ("no_effect", "the seats have not approved this voting script"),
+    2410: ("no_effect", "the contract is not a till of the merchant whose points it awards"),
     2500: ("no_effect", "the chain has no bridge to an EVM chain, or its first committee has not confirmed it"),
     2501: ("no_effect", "the bridge is paused"),
     2502: ("no_effect", "the account is not on the bridge's committee"),
@@ -1844,12 +1847,13 @@ RESULT_NAMES: dict[int, tuple[str, str]] = {
     2401: ("invalid_code", "build it as `wmall contract new` does; docs/design/contracts.md lists the rules"),
     2402: ("unknown_method", "`wmall contract show` lists its methods"),
     2403: ("contract_disabled", "ask the council for the reason"),
-    2404: ("contract_rejected", "check the arguments and the funds, or ask the contract's owner"),
+    2404: ("contract_rejected", "correct what the cause names, or ask the contract's owner"),
     2405: ("contract_trapped", "reproduce it with `wmall contract test`, or tell the contract's owner"),
     2406: ("over_limit", "raise the limit, up to 2,000,000, or check the contract for an endless loop"),
     2407: ("unwanted_funds", "call it without funds, or with the asset that it expects"),
     2408: ("not_script", "start from `wmall contract new --example ranked-choice`"),
     2409: ("script_not_approved", "propose the decision of `wmall contract approve`, or use the built-in vote"),
+    2410: ("contract_not_till", "the merchant adds the contract's account with `wmall member staff set`"),
     2500: ("no_evm_bridge", "`wmall evm status` shows the state; docs/guides/evm.md has the steps"),
     2501: ("evm_paused", "wait until `wmall evm status` shows it as open"),
     2502: ("not_evm_signer", "`wmall evm status` lists the signers"),

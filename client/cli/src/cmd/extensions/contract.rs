@@ -158,7 +158,8 @@ async fn show(
         let info = asset.info(chain).await?;
         let units: String =
             chain.query_as("contracts", json!({ "balance": { "contract": id, "asset": info.id } })).await?;
-        balance = units.parse().ok().map(|units| show_amount(units, info.asset.decimals));
+        let labels = Labels::of(chain, [info.id]).await;
+        balance = units.parse().ok().map(|units| labels.show(info.id, units));
     }
     if let Some(file) = save {
         if file.exists() {

@@ -145,6 +145,8 @@ pub(crate) enum EvmCommand {
         #[arg(long, value_parser = parse_wmall)]
         amount: u64,
         #[command(flatten)]
+        node: NodeArgs,
+        #[command(flatten)]
         execute: ExecuteArgs,
     },
     /// Initialise and run a member of the committee.
@@ -226,6 +228,21 @@ async fn deploy(
     .await
 }
 
+async fn cover(context: &Context, units: u64, node: &NodeArgs, args: &ExecuteArgs) -> Outcome {
+    let chain = &context.chain()?;
+    let status =
+        TokenContract::open(&node.node()?, &bridge(chain).await?.token).await?.status(At::Finalized).await?;
+    let unbacked = status.unbacked(&bridge(chain).await?);
+    if units > unbacked {
+        return Err(Failure::refused(format!(
+            "only {} WMALL is unbacked; nothing was sent",
+            wmall(unbacked)
+        ))
+        .hint("give at most that amount"));
+    }
+    execute(context, chain, Act::Cover { units }.body(), args).await
+}
+
 async fn relay(context: &Context, wallet: &Wallet, id: Option<Hex>) -> Outcome {
     let done = wmall_evm::relay(&context.chain()?, wallet, id.map(|id| TransactionId(id.0))).await?;
     context.format.print(&done, |done| format!("{} sent, {} waiting", done.sent, done.waiting))?;
@@ -286,9 +303,7 @@ pub(crate) async fn run(context: &Context, command: EvmCommand) -> Outcome {
             .print(context)
         }
         EvmCommand::Relay { id, wallet } => relay(context, &wallet.wallet(context)?, id).await,
-        EvmCommand::Cover { amount, execute: args } => {
-            execute(context, &context.chain()?, Act::Cover { units: amount }.body(), &args).await
-        }
+        EvmCommand::Cover { amount, node, execute } => cover(context, amount, &node, &execute).await,
         EvmCommand::Key(command) => evm_options::key(context, command),
         EvmCommand::Deploy { mandate, deployment, wallet, out } => {
             deploy(context, &wallet.wallet(context)?, mandate, deployment, &out).await

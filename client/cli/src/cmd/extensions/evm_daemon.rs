@@ -161,13 +161,16 @@ pub(super) async fn vault(context: &Context, args: VaultArgs) -> Outcome {
         return Err(Failure::usage(why).hint("lower --daily-limit"));
     }
     // Gas is spent only if the ledger would accept a vault.
-    chain.planner(&key).plan(Act::OpenVault { evm_chain, address: coin }.body()).await?;
+    chain
+        .planner(&key)
+        .plan(Act::OpenVault { evm_chain, address: coin, quote: Default::default() }.body())
+        .await?;
     let terms = VaultTerms { coin, price, owner, daily_limit, minimum };
-    let mined = VaultContract::deploy(&wallet, key.account(), &terms).await?;
+    let (mined, quote) = VaultContract::deploy(&wallet, key.account(), &terms).await?;
     // The ledger's record is permanent, so no reorganisation may undo the vault.
     context.confirm("deployed the vault; waiting up to an hour until its block is final");
     let address = wallet.node.finally_created(mined).await?;
-    chain.planner(&key).run(Act::OpenVault { evm_chain, address }.body()).await?;
+    chain.planner(&key).run(Act::OpenVault { evm_chain, address, quote }.body()).await?;
     context
         .format
         .print(&vault_of(&chain, &key.account()).await?, |Vault { address, .. }| address.to_string())

@@ -12,6 +12,7 @@ use crate::cmd::files::read_at_most;
 
 /// The first contract of a chain.
 const CONTRACT: u32 = 1;
+const FORMAT: &str = "docs/guides/contracts.md describes the test file";
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -85,8 +86,7 @@ fn funds(sandbox: &Sandbox, text: &str) -> Outcome<(Funds, u8)> {
         Some((amount, asset, sandbox.state().asset(asset).ok()??.decimals))
     };
     let (amount, asset, decimals) = find().ok_or_else(|| {
-        Failure::usage(format!("{text:?} is not an amount of a known asset"))
-            .hint("write \"2.50 POINT\", or use a merchant's name as the symbol")
+        Failure::usage(format!("{text:?} is not an amount of a known asset, such as \"2.50 POINT\""))
     })?;
     Ok((Funds { asset, units: parse_amount(amount, decimals)? }, decimals))
 }
@@ -155,7 +155,8 @@ pub(super) fn read_code(file: &Path) -> Outcome<Vec<u8>> {
 }
 
 fn play(file: &Path, code: &Path) -> Outcome<Vec<TestedCall>> {
-    let mut scenario: Scenario = wmall_runtime::config::load_file(file)?;
+    let mut scenario: Scenario =
+        wmall_runtime::config::load_file(file).map_err(|why| Failure::usage(why).hint(FORMAT))?;
     let sandbox = &mut Sandbox::new()?;
     scenario.merchants.extend(scenario.merchants.is_empty().then(|| "shop".into()));
     for name in &scenario.merchants {
@@ -169,7 +170,12 @@ fn play(file: &Path, code: &Path) -> Outcome<Vec<TestedCall>> {
     let arguments = scenario.init.iter().map(|text| text.resolve(sandbox)).collect::<Outcome<_>>()?;
     let owner = sandbox.account(&scenario.merchants[0])?;
     sandbox.run(&owner, Act::Deploy { name: "test".into(), code: read_code(code)?, arguments }.body())?;
-    scenario.call.into_iter().map(|step| step.run(sandbox)).collect()
+    let run = |(number, step): (u32, Step)| {
+        step.run(sandbox).map_err(|why| {
+            Failure::usage(format!("{}, call {number}: {}", file.display(), why.reason())).hint(FORMAT)
+        })
+    };
+    (1..).zip(scenario.call).map(run).collect()
 }
 
 pub(super) fn run(context: &Context, path: PathBuf, code: Option<PathBuf>) -> Outcome {

@@ -7,6 +7,7 @@ use wmall_pages::{Block, Cell, Document};
 use super::shares::start;
 use crate::cells::{self, badge};
 use crate::error::Result;
+use crate::names::grouped;
 use crate::site::Visit;
 
 pub(crate) async fn page(visit: &Visit<'_>) -> Result<Document> {
@@ -37,11 +38,21 @@ pub(crate) async fn page(visit: &Visit<'_>) -> Result<Document> {
                 .extend([Block::Facts(facts), visit.forms(if is_open { &["send_to_evm"] } else { &[] }, "")]);
         }
     }
-    let rows = vaults
-        .iter()
-        .map(|one| [visit.account(&one.gateway), Cell::text(one.evm_chain), cells::id(one.address)]);
-    let table =
-        Block::table(("vaults", "No gateway pays in a stablecoin."), ["gateway", "evm_chain", "vault"], rows);
+    let rows = vaults.iter().map(|one| {
+        [
+            visit.account(&one.gateway),
+            Cell::text(one.evm_chain),
+            cells::id(one.address),
+            cells::id(one.quote.coin),
+            Cell::text(grouped(one.quote.price, one.quote.decimals)),
+            cells::point(one.quote.minimum),
+        ]
+    });
+    let table = Block::table(
+        ("vaults", "No gateway pays in a stablecoin."),
+        ["gateway", "evm_chain", "vault", "coin", "coins_per_point", "minimum"],
+        rows,
+    );
     let form = visit.forms(if vaults.is_empty() { &[] } else { &["withdraw_stablecoin"] }, "");
     Ok(start("ERC-20").section("", blocks).section("Stablecoins", [table, form]))
 }

@@ -9,7 +9,9 @@ use wmall_pages::Field;
 
 use super::fields::{number, text};
 use crate::cells;
-use crate::language::verbatim;
+use crate::error::invalid;
+use crate::language::{tr, verbatim};
+use crate::names;
 use crate::wallet::dialog::{Dialog, Intent, Step};
 
 pub(super) async fn call_contract(form: &mut Dialog<'_>) -> Step {
@@ -71,6 +73,22 @@ pub(super) async fn withdraw_stablecoin(form: &mut Dialog<'_>) -> Step {
     let [gateway, to, amount] = form.ask("Withdraw stablecoin", about, fields)?;
     let units = amount.point()?;
     form.facts.push(("withdrawal_fee", cells::point(form.chain.withdrawal_fee(units).await?)));
-    let reference = withdrawal_reference(to.get()?, &form.reference());
-    Ok(Intent::Act(reserve::Act::Withdraw { gateway: gateway.get()?, units, reference }.body()))
+    let account = gateway.get()?;
+    let quote = all
+        .vaults
+        .iter()
+        .find(|vault| vault.gateway == account)
+        .ok_or_else(|| invalid("the gateway has no stablecoin vault"))?
+        .quote;
+    if units < quote.minimum {
+        return Err(invalid(tr!("this gateway pays out at least {}", names::point(quote.minimum))).into());
+    }
+    let to = to.get()?;
+    form.facts.extend([
+        ("to", cells::id(to)),
+        ("coin", cells::id(quote.coin)),
+        ("coins_per_point", cells::words(names::grouped(quote.price, quote.decimals))),
+    ]);
+    let reference = withdrawal_reference(to, &form.reference());
+    Ok(Intent::Act(reserve::Act::Withdraw { gateway: account, units, reference }.body()))
 }

@@ -54,6 +54,6 @@ errors! {
         "a proposal with a script takes a ballot, and any other takes yes or no",
         "use `wmall gov ballot` with a script, and `wmall gov vote` without";
     TooManyBallots = 1616, "too_many_ballots",
-        "a script counts at most 1,024 ballots",
+        "a script counts at most 1,000 ballots",
         "propose it again with the built-in vote";
 }

@@ -8,7 +8,7 @@ const MAX_OPTIONS: usize = 9;
 /// Maximum length of an option, and of a ballot, in bytes.
 const MAX_TEXT: usize = 64;
 /// A poll with more ballots fails. Rejecting the late ones would favour the early voters.
-const MAX_BALLOTS: usize = 1024;
+const MAX_BALLOTS: usize = 1000;
 /// The work for checking a ballot, on top of loading the script, and the whole limit of a tally.
 const BALLOT_WORK: u64 = 16 << 10;
 const TALLY_WORK: u64 = 1_800_000;

@@ -19,7 +19,7 @@ errors! {
         "ask the council for the reason";
     Rejected = 2404, "contract_rejected",
         "the contract rejected the call",
-        "check the arguments and the funds, or ask the contract's owner",
+        "correct what the cause names, or ask the contract's owner",
         { reason: String } => "the contract rejected the call: {reason}";
     Trapped = 2405, "contract_trapped",
         "the contract trapped, exceeded its stack or memory, or sent the host an invalid request",
@@ -36,4 +36,7 @@ errors! {
     NotApproved = 2409, "script_not_approved",
         "the seats have not approved this voting script",
         "propose the decision of `wmall contract approve`, or use the built-in vote";
+    NotTill = 2410, "contract_not_till",
+        "the contract is not a till of the merchant whose points it awards",
+        "the merchant adds the contract's account with `wmall member staff set`";
 }

@@ -6,6 +6,7 @@ use wmall_wasm::{Function, Host, Program, Stop};
 use super::action::{Event, Funds, NAME};
 use super::error::Error;
 use super::state::{Contract, SLOTS, Slot, slot_position};
+use crate::members::{self, Right};
 use crate::modules::prelude::*;
 use crate::points::{self, Change, Customer, Entry};
 use crate::settlement::move_cover;
@@ -113,6 +114,7 @@ impl Ledger<'_, '_, '_> {
             }
             (Function::Award, [merchant, customer, units, reference]) => {
                 let merchant = self.account(merchant)?;
+                members::authorize(self.context, &merchant, Right::Till).map_err(|_| Error::NotTill)?;
                 let change = Change::Award {
                     customer: Customer::Account(self.account(customer)?),
                     units: parse_units(units)?,

@@ -1,7 +1,7 @@
 //! Actions of the EVM module, and their descriptions.
 
 use super::address::EvmAddress;
-use super::state::{Attestation, Mandate, Signatory, Token};
+use super::state::{Attestation, Mandate, Signatory, Token, VaultQuote};
 use crate::modules::prelude::*;
 use crate::wmall::in_wmall;
 
@@ -31,7 +31,7 @@ pub enum Act {
     /// A signer or a vault's gateway reports that it runs.
     Report { is_healthy: bool },
     /// A payment gateway publishes its stablecoin vault, for good.
-    OpenVault { evm_chain: u64, address: EvmAddress },
+    OpenVault { evm_chain: u64, address: EvmAddress, quote: VaultQuote },
     /// Gives WMALL away, to back tokens that were minted without a transfer on this ledger.
     Cover {
         #[serde(with = "Decimal")]
@@ -76,7 +76,7 @@ impl Action for Act {
             Self::Pause => say!("[Pause|Paused] the EVM bridge"),
             Self::Report { is_healthy: true } => say!("[Report|Reported] that its EVM service is healthy"),
             Self::Report { .. } => say!("[Report|Reported] a problem of its EVM service"),
-            Self::OpenVault { evm_chain, address } => {
+            Self::OpenVault { evm_chain, address, .. } => {
                 say!("[Open|Opened] the vault {address} on EVM chain {evm_chain}", address, evm_chain)
             }
         }

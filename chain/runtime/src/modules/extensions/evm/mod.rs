@@ -19,7 +19,7 @@ pub use self::health::{REPORT_EVERY_MS, problems};
 pub use self::query::{OpenTransfer, Overview};
 pub use self::state::{
     Attestation, BRIDGE, BURNS, Bridge, Burn, MAX_ATTESTATIONS, Mandate, Matter, Outbound, Progress,
-    Signatory, TRANSFERS, Token, VAULTS, Vault, Vote, quorum,
+    Signatory, TRANSFERS, Token, VAULTS, Vault, VaultQuote, Vote, quorum,
 };
 use self::state::{LOCKED, OPEN, REPORTS};
 use crate::members::{self, Role};
@@ -30,7 +30,13 @@ use crate::wmall::WMALL;
 
 pub(crate) struct Evm;
 
-fn open_vault(context: &mut Context<'_, '_>, evm_chain: u64, address: EvmAddress) -> Outcome {
+fn open_vault(
+    context: &mut Context<'_, '_>,
+    evm_chain: u64,
+    address: EvmAddress,
+    quote: VaultQuote,
+) -> Outcome {
+    require(context, quote.decimals <= 18, "a price has at most 18 decimals")?;
     let gateway = members::active(context, &context.sender, Role::Gateway)?;
     let at = Position(gateway.id.into());
     // A second vault would not know which payouts the first has made.
@@ -39,7 +45,7 @@ fn open_vault(context: &mut Context<'_, '_>, evm_chain: u64, address: EvmAddress
     context.put(
         &VAULTS,
         &at,
-        &Vault { gateway: gateway.account, member: gateway.id, evm_chain, address, first_payout },
+        &Vault { gateway: gateway.account, member: gateway.id, evm_chain, address, quote, first_payout },
     );
     Ok(())
 }
@@ -92,7 +98,7 @@ impl Module for Evm {
             }
             Act::Pause => transfers::update(context, committee::pause),
             Act::Report { is_healthy } => report(context, is_healthy),
-            Act::OpenVault { evm_chain, address } => open_vault(context, evm_chain, address),
+            Act::OpenVault { evm_chain, address, quote } => open_vault(context, evm_chain, address, quote),
         }
     }
 

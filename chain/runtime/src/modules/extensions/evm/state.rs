@@ -309,6 +309,23 @@ pub struct Vault {
     pub evm_chain: u64,
     /// The contract's address.
     pub address: EvmAddress,
+    /// Its terms, as the gateway has stated them.
+    pub quote: VaultQuote,
     /// The first of the gateway's [payouts](crate::reserve::PAYOUTS) that the vault makes.
     pub first_payout: u64,
+}
+
+/// A vault's terms, for wallets without an EVM node.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+pub struct VaultQuote {
+    /// The stablecoin.
+    pub coin: EvmAddress,
+    /// The coins for one POINT, with `decimals` decimals.
+    #[serde(with = "Decimal")]
+    pub price: u64,
+    /// The decimals of the price.
+    pub decimals: u8,
+    /// The smallest withdrawal when the vault was opened, in units of POINT.
+    #[serde(with = "Decimal")]
+    pub minimum: u64,
 }

@@ -136,7 +136,7 @@ fn one_signer_pauses_and_the_next_committee_resumes() {
     chain.ok(COUNCIL, Evm::Halt { is_halted: false }.body());
     chain.ok(TEA, send(5));
 
-    let vault = Evm::OpenVault { evm_chain: 1, address: TOKEN.address }.body();
+    let vault = Evm::OpenVault { evm_chain: 1, address: TOKEN.address, quote: Default::default() }.body();
     chain.fails(TEA, vault.clone(), "wrong_role");
     chain.ok(GATEWAY, vault.clone());
     chain.fails(GATEWAY, vault, "has_vault");

@@ -51,10 +51,10 @@ fn a_contract_awards_only_as_staff_and_within_its_limit() {
     let mut chain = Chain::with_contracts();
     let buy = |reference| send(call(1, "buy", &[], 10), 60_000, reference);
     (0..2).for_each(|_| chain.ok(ALICE, buy("a")));
-    chain.fails(ALICE, buy(""), "no_right");
+    chain.fails(ALICE, buy(""), "contract_not_till");
     // The caller's own rights do not pass to the contract.
     chain.ok(TEA, buy(""));
-    chain.fails(TEA, buy(""), "no_right");
+    chain.fails(TEA, buy(""), "contract_not_till");
     chain
         .ok(TEA, Membership::Delegate { account: account_of(1), right: Right::Till, daily_limit: 39 }.body());
     (0..2).for_each(|_| chain.ok(ALICE, buy("")));
@@ -182,12 +182,12 @@ fn ranked_choice_counts_the_most_ballots_within_its_limit() {
     let motion = Motion::new("title", "", Vec::new()).unwrap();
     chain.ok(TEA, Gov::ProposePoll { motion, script: 1, options: options.clone() }.body());
     let ballots = wmall_ledger::Table::<Position, (u64, String)>::new(16, "poll-ballots");
-    for place in 0..1024 {
+    for place in 0..1000 {
         let ballot = [&options[place % 9..], &options[..place % 9]].concat().join("，");
         chain.state.insert(ballots.key(&Position(1 << 64 | place as u128)), encode(&(31_623u64, ballot)));
     }
-    let poll = gov::Poll { script: 1, options, ballots: 1024, turnout: 1, winner: None };
+    let poll = gov::Poll { script: 1, options, ballots: 1000, turnout: 1, winner: None };
     chain.state.insert(gov::POLLS.key(&Position(1)), encode(&poll));
     chain.pass(8 * DAY);
-    assert_eq!(Reader(&chain.state).get(&gov::POLLS, &Position(1)).unwrap().unwrap().winner, Some(7));
+    assert_eq!(Reader(&chain.state).get(&gov::POLLS, &Position(1)).unwrap().unwrap().winner, Some(3));
 }
