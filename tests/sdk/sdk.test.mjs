@@ -18,7 +18,7 @@ const show = (bytes, encoding = "base64") => Buffer.from(bytes).toString(encodin
 
 // Compares a decoded value with its JSON form in Rust.
 function same(ours, rusts) {
-  if (ours instanceof Uint8Array) return [show(ours), show(ours, "hex")].includes(rusts);
+  if (ours instanceof Uint8Array) return [show(ours), show(ours, "hex")].includes(rusts) || rusts.toLowerCase() === `0x${show(ours, "hex")}`;
   if (typeof ours === "string" && ours.startsWith("wmall1")) return show(parseAccount(ours), "hex") === rusts;
   if (typeof ours !== "object" || ours === null) return String(ours) === String(rusts);
   const keys = Object.keys(ours);

@@ -46,7 +46,7 @@ def same(ours, rusts):
     if isinstance(ours, list | tuple):
         return len(ours) == len(rusts) and all(map(same, ours, rusts))
     if isinstance(ours, bytes):
-        return rusts in (ours.hex(), text(ours))
+        return rusts in (ours.hex(), text(ours)) or rusts.lower() == f"0x{ours.hex()}"
     if isinstance(ours, str) and ours.startswith("wmall1"):
         return parse_account(ours).hex() == rusts
     return rusts in (ours, str(ours))

@@ -20,6 +20,7 @@ use crate::wallet::Wallet;
 /// The most withdrawals that one pass pays, so that deposits get their turn.
 const MAX_PAID: usize = 16;
 const MAX_LISTED: usize = 2048;
+const MAX_UNCREDITED: usize = 64;
 
 pub(crate) struct Gateway<'a> {
     chain: &'a ChainClient,
@@ -50,7 +51,8 @@ impl<'a> Gateway<'a> {
         problems: &mut Problems,
     ) -> Result<u64> {
         problems.note("finalized EVM blocks", self.finalized.check_recent());
-        for number in queue.deposits.advance(self.contract.status(At::Finalized).await?.deposits) {
+        let final_deposits = self.contract.status(At::Finalized).await?.deposits;
+        for number in queue.deposits.advance(final_deposits) {
             if problems.note(format!("deposit {number}"), self.credit(number).await).is_some() {
                 queue.deposits.open.remove(&number);
             }
@@ -59,17 +61,33 @@ impl<'a> Gateway<'a> {
         let burnt = self.chain.latest_entry(&PAYOUT_COUNTS, &self.vault.member).await?.unwrap_or(0);
         let owed = self.pay_queued(&mut queue.payouts, burnt, problems).await?;
         let unexplained = paid.saturating_sub(burnt.saturating_sub(self.vault.first_payout));
+        // A higher setting would hide a payout by a stolen key.
+        if unexplained < lost_payouts && queue.payouts.open.is_empty() && queue.payouts.next >= burnt {
+            problems.add(format!("`lost_payouts` is too high; set it to {unexplained}"));
+        }
         if unexplained > lost_payouts {
-            problems.add(format!("withdrawals are stopped: the vault has made {unexplained} payouts that the ledger lacks; see `lost_payouts`"));
+            problems.add(format!("withdrawals are stopped: the ledger lacks {unexplained} of the vault's payouts; see `lost_payouts`"));
         } else if queue.payouts.has_room() && queue.payouts.next >= burnt {
             self.take_withdrawals(owed, problems).await?;
         }
-        let balance = self.contract.status(At::Latest).await?.balance;
+        let balance = self.backing(final_deposits).await?;
         let books = self.chain.latest_entry(&GATEWAYS, &Position(self.vault.member.into())).await?;
         if books.is_some_and(|books| books.attested.saturating_add(owed) > balance) {
             problems.add("the vault is worth less than the POINT that this gateway has attested");
         }
         Ok(self.finalized.number)
+    }
+
+    /// Returns the vault's worth without the deposits that are not final, because their POINT is still owed.
+    async fn backing(&self, final_deposits: u64) -> Result<u64> {
+        let latest = self.contract.status(At::Latest).await?;
+        let mut balance = latest.balance;
+        for number in (final_deposits..latest.deposits).take(MAX_UNCREDITED) {
+            // A reorganisation can remove the deposit meanwhile.
+            let units = self.contract.deposited(number, At::Latest).await.map_or(0, |(_, units)| units);
+            balance = balance.saturating_sub(units);
+        }
+        Ok(balance)
     }
 
     async fn credit(&self, number: u64) -> Result<()> {
@@ -87,7 +105,10 @@ impl<'a> Gateway<'a> {
     }
 
     async fn pay(&self, withdrawal: u64, call: Vec<u8>) -> Result<()> {
-        let mined = self.wallet.send(Some(self.vault.address), call).await?;
+        let mined = match self.wallet.send(Some(self.vault.address), call).await {
+            Err(EvmError::Reverted(Revert::AlreadyDone)) => return Ok(()),
+            sent => sent?,
+        };
         tracing::info!(withdrawal, transaction = %mined.hash, "paid a withdrawal");
         Ok(())
     }
@@ -107,7 +128,7 @@ impl<'a> Gateway<'a> {
                 continue;
             };
             match self.pay(payout.id, pay_call(id, to, payout.units)).await {
-                Ok(()) | Err(EvmError::Reverted(Revert::AlreadyDone)) => {}
+                Ok(()) => {}
                 Err(why) if is_individual(&why) => {
                     owed += payout.units;
                     problems.add(format!(

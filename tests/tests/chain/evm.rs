@@ -280,10 +280,38 @@ fn a_withdrawal_is_paid_once_despite_a_stuck_transaction_and_a_restored_queue() 
     assert_eq!(both.balance(&coin, &payee), 10 * PRICE);
 
     cluster.write("coins/queue.json", &backup[..20]);
-    let _daemon = both.spawn("coins", "gateway run");
+    let daemon = both.spawn("coins", "gateway run");
     both.until_state(&stuck, "awaits_finality");
     both.finalize();
     let is_idle = |text: String| text.contains("wmall_evm_queued 0") && text.contains("wmall_evm_healthy 1");
     both.until("the queue is empty", |_| http_get(&ops, "/metrics").is_ok_and(is_idle));
     assert_eq!((both.balance(&coin, &payee), alice.balance(cluster, 1)), (30 * PRICE, 699_700));
+
+    // A successor chain can lack the withdrawal of a payout. Here the vault's owner makes such a payout.
+    let vault = text(&both.status()["vaults"][0]["address"]);
+    let lost = wmall_evm::payout_id(&alice.id(), 30_000, &format!("{payee} 3"));
+    let pay = format!("0x054f03d7{lost}{:0>64}{:064x}", &payee[2..], 30_000);
+    both.rpc("eth_sendTransaction", json!([{ "from": ETHERS, "to": vault, "data": pay }]));
+    deposit(50);
+    let until_reported = |parts: &[&str]| {
+        both.until(parts[0], |_| {
+            let url = format!("http://{ops}/healthz");
+            let body = std::process::Command::new("curl")
+                .args(["-s", "--noproxy", "*", &url])
+                .output()
+                .unwrap()
+                .stdout;
+            parts.iter().all(|part| String::from_utf8_lossy(&body).contains(part))
+        })
+    };
+    until_reported(&["lacks 1 of", "worth less"]);
+    drop(daemon);
+    let settings = std::fs::read_to_string(cluster.path("coins/evm.toml")).unwrap();
+    cluster.write("coins/evm.toml", format!("lost_payouts = 1\n{settings}").as_bytes());
+    let _daemon = both.spawn("coins", "gateway run");
+    until_reported(&["worth less"]);
+    both.finalize();
+    withdraw(&payee, 3);
+    until_reported(&["set it to 0"]);
+    assert_eq!(both.balance(&coin, &payee), 33 * PRICE);
 }

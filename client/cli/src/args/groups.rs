@@ -51,13 +51,8 @@ const GROUPS: &[Group] = &[
     },
     Group {
         title: "For holders of WMALL and members of the association",
-        commands: &["equity", "market", "gov"],
+        commands: &["equity", "market", "gov", "evm"],
         example: "wmall market buy WMALL --amount 1000 --price 0.25 --key alice.key",
-    },
-    Group {
-        title: "For contracts and EVM chains",
-        commands: &["contract", "evm"],
-        example: "wmall contract new stamps",
     },
     Group {
         title: "For privacy",
@@ -93,7 +88,7 @@ const GROUPS: &[Group] = &[
     },
     Group {
         title: "For developers",
-        commands: &["devnet", "schemas", "completions", "man"],
+        commands: &["devnet", "contract", "schemas", "completions", "man"],
         example: "wmall devnet up --dir net --validators 4 --detach",
     },
 ];

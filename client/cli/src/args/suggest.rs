@@ -65,8 +65,9 @@ mod tests {
         let all = all_commands(&root);
         let quoted = wmall_chain_runtime::result_codes().iter().flat_map(|result| result.hint.split('`'));
         let exists = |line: &str| {
-            let (words, option) =
-                line.split_once(" --").map_or((line, None), |(words, option)| (words, Some(option)));
+            let (words, option) = line
+                .split_once(" --")
+                .map_or((line, None), |(words, option)| (words, option.split(' ').next()));
             let has_option = |command: &Command| command.get_arguments().any(|arg| arg.get_long() == option);
             all.iter().any(|(known, command)| known == words && (option.is_none() || has_option(command)))
         };

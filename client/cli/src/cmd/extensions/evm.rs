@@ -238,7 +238,7 @@ async fn cover(context: &Context, units: u64, node: &NodeArgs, args: &ExecuteArg
             "only {} WMALL is unbacked; nothing was sent",
             wmall(unbacked)
         ))
-        .hint("give at most that amount"));
+        .hint("`wmall evm status` reports any unbacked amount"));
     }
     execute(context, chain, Act::Cover { units }.body(), args).await
 }

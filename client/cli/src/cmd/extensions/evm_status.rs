@@ -118,6 +118,12 @@ pub(super) async fn status(context: &Context, chain: &ChainClient, node: Option<
             let status = async { TokenContract::open(node, token).await?.status(At::Latest).await };
             shown.token = status.await.map_err(|why| warn(token.address, why)).ok();
         }
+        // The ledger is read again, so that it has every transfer that the token has minted.
+        if let Some(token) = shown.token
+            && let unbacked @ 1.. = token.unbacked(&bridge(chain).await?)
+        {
+            shown.ledger.problems.push(format!("{} WMALL of the token is unbacked", wmall(unbacked)));
+        }
         for vault in &shown.ledger.vaults {
             let status = async { VaultContract::open(node, vault).await?.status(At::Latest).await };
             shown.terms.extend(status.await.map_err(|why| warn(vault.address, why)));
@@ -243,6 +249,16 @@ pub(super) async fn show(context: &Context, chain: &ChainClient, node: &NodeArgs
         return outbound(chain, node.optional()?, transfer).await?.print(context);
     }
     let node = &node.node()?;
+    if let Some(bridge) = overview(chain).await?.bridge
+        && let Ok(token) = TokenContract::open(node, &bridge.token).await
+        && token.is_minted(TransactionId(id.0), At::Latest).await?
+    {
+        return Err(Failure::check(
+            "not_found",
+            "the token has minted this transfer, but the ledger lacks it",
+        )
+        .hint("do not send it again; docs/guides/evm.md has the steps after a successor chain"));
+    }
     let found = match node.mined(id).await? {
         Some(mined) => inbound(chain, node, &mined).await?,
         None => withdrawal(chain, node, id).await?,
