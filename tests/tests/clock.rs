@@ -96,12 +96,14 @@ impl Connected {
         self.runtime.block_on(self.store.status()).unwrap()
     }
 
-    /// Waits until the health findings report this node's clock as ahead.
+    /// Waits until the health findings report this node's clock as ahead. A new leader that had no connection to the node
+    /// cannot open one, and reports the node as silent instead.
     fn wait_named(&self, node: &str) {
         let named = format!("{node} by +");
         wait_until(&format!("health says {named}"), SOON, || {
             let findings = health(&self.status());
             findings.iter().any(|f| f.code == "CLOCK_SKEW" && f.what.contains(&named))
+                || findings.iter().any(|f| f.code == "MEMBERS_SILENT" && f.what.contains(node))
         });
     }
 

@@ -31,6 +31,10 @@ pub fn preview_drain(snapshot: &Snapshot, disks: &BTreeSet<DiskId>) -> DrainPrev
     for (disk, fact) in &mut drained.disks {
         if disks.contains(disk) {
             (fact.draining, fact.drain_paused) = (true, false);
+            // The slots of a suspect disk wait until it returns or is marked down, but they are not stuck.
+            if fact.state == DiskState::Suspect {
+                fact.state = DiskState::Up;
+            }
         }
     }
     // Assume that moves in flight to responsive disks have completed.
@@ -81,6 +85,15 @@ mod tests {
         assert_eq!(of(&three, 1), DrainPreview { slots: 1, bytes: 100, stuck: 1 });
         three.groups.clear();
         assert_eq!(of(&three, 1), DrainPreview::default());
+    }
+
+    #[test]
+    fn a_restarting_disk_has_the_same_preview() {
+        for (zones, stuck) in [(&[1, 2, 3, 4][..], 0), (&[1, 2, 3], 1)] {
+            let mut all = cluster(zones, &[&[1, 2, 3]]);
+            all.disks.get_mut(&DiskId(1)).unwrap().state = DiskState::Suspect;
+            assert_eq!(preview_drain(&all, &BTreeSet::from([DiskId(1)])).stuck, stuck);
+        }
     }
 
     #[test]
