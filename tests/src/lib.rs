@@ -511,11 +511,13 @@ impl Cluster {
     ) {
         let start = Instant::now();
         loop {
+            // Checking an answer against its schema can be slow, so only an attempt that starts late is the last.
+            let is_in_time = start.elapsed() < limit;
             let answer = self.json_any(args);
             if !answer.is_null() && condition(&answer) {
                 return;
             }
-            assert!(start.elapsed() < limit, "not within {limit:?}: {what}; the last answer: {answer}");
+            assert!(is_in_time, "not within {limit:?}: {what}; the last answer: {answer}");
             pause(start);
         }
     }

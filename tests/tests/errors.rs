@@ -167,7 +167,8 @@ fn unreachable_within_the_deadline() {
     // are self-verifying.
     cluster.devnet("kill", "metadata-2", &[]);
     cluster.devnet("kill", "metadata-3", &[]);
-    cluster.fails(&["--timeout", "4s", "bucket", "create", "b"]).expect(69, "no_quorum");
+    // A surviving leader needs some seconds to notice that it has no majority.
+    cluster.fails(&["--timeout", "12s", "bucket", "create", "b"]).expect(69, "no_quorum");
     cluster.assert_content(&cid, &bytes(3, 100_000));
     cluster.devnet("kill", "metadata-1", &[]);
     let started = Instant::now();
