@@ -1,40 +1,65 @@
 //! Validates the JSON output of commands against docs/schemas.json, in every test that reads it.
 
-use std::sync::LazyLock;
+use std::collections::BTreeMap;
+use std::sync::{LazyLock, Mutex, PoisonError};
 
 use boon::{Compiler, SchemaIndex, Schemas};
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 /// Resource name of the document in the schema compiler. No file is read under this name.
 const NAME: &str = "schemas.json";
 
-struct Document {
-    /// The commands that have a schema.
-    commands: Vec<String>,
-    schemas: Schemas,
-    index: SchemaIndex,
-}
+static DOCUMENT: LazyLock<Value> = LazyLock::new(|| {
+    let text = std::fs::read_to_string(crate::repository().join("docs/schemas.json")).unwrap();
+    serde_json::from_str(&text).unwrap()
+});
+static COMPILED: Mutex<BTreeMap<&str, (Schemas, SchemaIndex)>> = Mutex::new(BTreeMap::new());
 
-static DOCUMENT: LazyLock<Document> = LazyLock::new(|| {
-    let document: Value = serde_json::from_str(
-        &std::fs::read_to_string(crate::repository().join("docs/schemas.json")).unwrap(),
-    )
-    .unwrap();
-    let commands = document["properties"].as_object().unwrap().keys().cloned().collect();
-    let (mut schemas, mut compiler) = (Schemas::new(), Compiler::new());
+/// Compiles one command's schema with the definitions that it uses. The whole document would take seconds in each test.
+fn compile(command: &str) -> (Schemas, SchemaIndex) {
+    let schema = &DOCUMENT["properties"][command];
+    let mut used = Map::new();
+    let mut pending = vec![schema];
+    while let Some(value) = pending.pop() {
+        if let Some(name) = value["$ref"].as_str().and_then(|path| path.strip_prefix("#/$defs/"))
+            && used.insert(name.into(), DOCUMENT["$defs"][name].clone()).is_none()
+        {
+            pending.push(&DOCUMENT["$defs"][name]);
+        }
+        pending.extend(value.as_array().into_iter().flatten());
+        pending.extend(value.as_object().into_iter().flat_map(Map::values));
+    }
+    let mut compiler = Compiler::new();
+    let mut schemas = Schemas::new();
+    let document = json!({ "$schema": DOCUMENT["$schema"], "allOf": [schema], "$defs": used });
     compiler.add_resource(NAME, document).unwrap();
     let index = compiler.compile(NAME, &mut schemas).unwrap();
-    Document { commands, schemas, index }
-});
+    (schemas, index)
+}
 
 /// Panics if a command's JSON output does not match its schema.
 pub fn check(args: &[&str], answer: &Value) {
     let line = args.join(" ");
     let is_in = |command: &&String| format!(" {line} ").contains(&format!(" {command} "));
-    let longest = DOCUMENT.commands.iter().filter(is_in).max_by_key(|command| command.split(' ').count());
+    let commands = DOCUMENT["properties"].as_object().unwrap().keys();
+    let longest = commands.filter(is_in).max_by_key(|command| command.split(' ').count());
     let command = longest.unwrap_or_else(|| panic!("docs/schemas.json says nothing of {line}"));
-    let (schemas, index) = (&DOCUMENT.schemas, DOCUMENT.index);
-    if let Err(error) = schemas.validate(&json!({ command: answer }), index) {
+    let mut compiled = COMPILED.lock().unwrap_or_else(PoisonError::into_inner);
+    let (schemas, index) = compiled.entry(command).or_insert_with(|| compile(command));
+    if let Err(error) = schemas.validate(answer, *index) {
         panic!("docs/schemas.json has another answer of {line}: {error:#}");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_schema_compiles_alone_and_rejects_a_wrong_type() {
+        for command in DOCUMENT["properties"].as_object().unwrap().keys() {
+            let (schemas, index) = compile(command);
+            assert!(schemas.validate(&json!(0.5), index).is_err(), "{command}");
+        }
     }
 }
