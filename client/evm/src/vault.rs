@@ -48,7 +48,7 @@ pub struct VaultStatus {
     /// The coin's smallest units for a unit of POINT.
     #[serde(with = "Decimal")]
     pub rate: u64,
-    /// The daemon's key.
+    /// The EVM address from which the gateway's daemon pays withdrawals.
     pub operator: EvmAddress,
     /// The limit of a day's payouts, and of one deposit.
     #[serde(with = "Decimal")]
