@@ -35,7 +35,7 @@ pub use framework::views::{
 };
 pub use modules::accounts::{account_name, is_audited};
 pub use modules::core::{assets, council, duties, issuers, keys, members, payments, records, recovery};
-pub use modules::equity::{equity, gov, market, rewards, wmall};
+pub use modules::equity::{equity, gov, growth, market, rewards, wmall};
 pub use modules::extensions::{contracts, evm};
 pub use modules::loyalty::{bills, exchange, point, points, reserve, settlement};
 pub use modules::mall;

@@ -44,7 +44,7 @@ pub(crate) type Outcome<T = ()> = Result<T, Failure>;
 #[derive(Debug, Clone)]
 pub(crate) struct Failure {
     pub(crate) code: u16,
-    pub(super) details: Option<Message>,
+    pub(crate) details: Option<Message>,
 }
 
 impl Failure {

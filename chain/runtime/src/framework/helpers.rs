@@ -83,6 +83,18 @@ pub(crate) fn page<V: Encode + Decode<()>>(
     Ok(state.scan(table, range, max)?.into_iter().map(|(_, value)| value).collect())
 }
 
+/// Returns a page of a group's values, from its start or after a [`position`].
+pub(crate) fn page_after<V: Encode + Decode<()>>(
+    state: Reader<'_>,
+    table: &Table<Position, V>,
+    group: u32,
+    after: Option<Position>,
+) -> Result<Vec<V>, StateError> {
+    let range =
+        after.map_or(position(group, 0).0, |at| at.0.saturating_add(1))..=position(group, u128::MAX).0;
+    if range.is_empty() { Ok(Vec::new()) } else { page(state, table, range, PAGE) }
+}
+
 /// Returns the time that lies a parameter's number of seconds after the current block.
 pub(crate) fn after(context: &Context<'_, '_>, seconds: &ModuleParameter) -> u64 {
     context.time.plus(context.parameter(seconds).saturating_mul(1000)).0

@@ -17,6 +17,7 @@ pub(crate) fn all() -> Vec<(AccountId, &'static str)> {
         (pot(CREDENTIALS_MODULE, "budgets"), "the budgets of purposes"),
         (pot(SHIELDED_MODULE, "pool"), "the hidden amounts"),
         (pot(EVM_MODULE, "locked"), "the EVM bridge"),
+        (pot(GROWTH_MODULE, "rewards"), "the growth rewards"),
         (fee_pot(), "the fees"),
         (held(), "the holds"),
         (assets::scheduled(), "the scheduled transfers"),

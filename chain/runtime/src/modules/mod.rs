@@ -39,5 +39,6 @@ impl Registry for Modules {
         AnyModule::of::<loyalty::bills::Bills>(),
         AnyModule::of::<extensions::contracts::Contracts>(),
         AnyModule::of::<extensions::evm::Evm>(),
+        AnyModule::of::<equity::growth::Growth>(),
     ];
 }

@@ -23,7 +23,7 @@ const RELEASED: [(u16, &str); 2] = [
     (3, "076c085ca251f661bef7778d396d41e2a803c7c0b66550661f54fba1ed265149"),
 ];
 /// A case that needs more blocks than this is left out, which keeps a file below 1 MiB.
-const MAX_BYTES_PER_CASE: usize = 40_000;
+const MAX_BYTES_PER_CASE: usize = 24_000;
 
 /// Something that a block exercises. `variant` is the index in the module's `Act` or `Due`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

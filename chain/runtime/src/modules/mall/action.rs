@@ -1,10 +1,11 @@
 //! The mall's actions, events and scheduled actions.
 
+use super::charges::Choices;
 use super::order::OrderState;
+use super::policy::Policy;
+use super::promotions::{Coupon, Markdown};
 use super::state::{Details, FileHash, Terms};
 use crate::modules::prelude::*;
-use crate::point::in_point;
-use crate::wmall::in_wmall;
 
 pub(super) const NAME: &str = "mall";
 
@@ -46,6 +47,59 @@ pub enum StockChange {
     Set(u32),
 }
 
+/// What happens to the stock at a location.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(rename = "StockMovement")]
+pub enum Movement {
+    /// The units have arrived.
+    Receipt,
+    /// The units are on hand, including reserved ones.
+    Count,
+    /// Available units are lost.
+    WriteOff,
+    /// Available units go to this location.
+    MoveTo(String),
+}
+
+/// The level of detail of a data provider's report. Each level includes the coarser ones.
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "snake_case")]
+#[schemars(rename = "ReportDetail")]
+pub enum Detail {
+    /// One total.
+    Market,
+    /// A row per category.
+    Category,
+    /// A row per product.
+    Product,
+}
+
+/// A data provider's price for each level of a report, in units of POINT.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[expect(missing_docs, reason = "the fields are the levels")]
+pub struct ReportPrices {
+    #[serde(with = "Decimal")]
+    pub market: u64,
+    #[serde(with = "Decimal")]
+    pub category: u64,
+    #[serde(with = "Decimal")]
+    pub product: u64,
+}
+
+impl ReportPrices {
+    /// Returns the price of a level.
+    pub fn of(&self, detail: Detail) -> u64 {
+        match detail {
+            Detail::Market => self.market,
+            Detail::Category => self.category,
+            Detail::Product => self.product,
+        }
+    }
+}
+
 /// Units of one variant. A list may repeat a SKU.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "MallUnits")]
@@ -54,6 +108,16 @@ pub struct Units {
     pub sku: String,
     /// How many.
     pub quantity: u32,
+}
+
+impl std::str::FromStr for Units {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, &'static str> {
+        let rule = "write a SKU and a whole number, such as MUG=2";
+        let (sku, quantity) = text.rsplit_once(['=', '＝']).ok_or(rule)?;
+        Ok(Self { sku: sku.trim().into(), quantity: quantity.trim().parse().map_err(|_| rule)? })
+    }
 }
 
 /// A sale of points that funds an order or a bill.
@@ -192,6 +256,41 @@ pub enum Act {
         #[serde(with = "Decimal")]
         limit: u64,
     },
+    /// Like `place`, with a delivery method or a coupon.
+    Checkout { purchase: Box<Purchase>, choices: Choices },
+    /// Replaces a shop's policy.
+    SetPolicy { merchant: AccountId, policy: Policy },
+    /// Starts, replaces or ends the sales of up to 256 variants.
+    SetSales { merchant: AccountId, markdowns: Vec<Markdown> },
+    /// States whether up to 256 variants are services, which need no delivery.
+    SetServices { merchant: AccountId, skus: Vec<String>, is_service: bool },
+    /// Adds a coupon, or replaces its terms.
+    SetCoupon { merchant: AccountId, coupon: Coupon },
+    /// Makes a coupon expire now.
+    EndCoupon { merchant: AccountId, code: String },
+    /// Changes the stock of up to 256 variants at a location, which is empty for the main stock.
+    Inventory {
+        merchant: AccountId,
+        location: String,
+        movement: Movement,
+        lines: Vec<Units>,
+        reference: String,
+    },
+    /// Blocks or unblocks a customer's new orders.
+    Block { merchant: AccountId, buyer: AccountId, is_blocked: bool },
+    /// A data provider sets its prices.
+    OfferReports(ReportPrices),
+    /// A merchant lets the orders that close from now on count in one provider's reports, or in none.
+    ShareSales { provider: Option<AccountId> },
+    /// Buys a level of the provider's report that ends at this time, for at most `limit`.
+    BuyProviderReport {
+        member: AccountId,
+        provider: AccountId,
+        until_ms: u64,
+        detail: Detail,
+        #[serde(with = "Decimal")]
+        limit: u64,
+    },
 }
 
 impl Act {
@@ -228,161 +327,12 @@ pub(crate) enum Due {
     Auction(u128),
     /// Removes a finished order from the state.
     Prune(u64),
-    /// Schedules the pruning of the orders that finished before protocol 4, from this number on.
+    /// Records the customers of the orders from before protocol 4, and schedules their pruning, from this number on.
     Migrate(u64),
     /// Deletes a part of the search index of protocol 3.
     DropIndex,
-}
-
-fn first_few(items: impl ExactSizeIterator<Item: Into<Part>>) -> Part {
-    const SHOWN: usize = 5;
-    let count = items.len().saturating_sub(SHOWN);
-    let rest = (count > 0).then(|| message!("and {count} more", count).into());
-    Part::List(items.take(SHOWN).map(Into::into).chain(rest).collect())
-}
-
-fn goods(lines: &[Units]) -> Part {
-    first_few(lines.iter().map(|Units { sku, quantity }| message!("{quantity} × {sku}", quantity, sku)))
-}
-
-fn describe_step(order: u64, step: &Step) -> Description {
-    match step {
-        Step::Accept => say!("[Accept|Accepted] order {order}", order),
-        Step::Reject { .. } => say!("[Reject|Rejected] order {order}", order),
-        Step::Cancel => say!("[Cancel|Cancelled] order {order}", order),
-        Step::Ship { .. } => say!("[Ship|Shipped] order {order}", order),
-        Step::Receive => say!("[Confirm|Confirmed] the receipt of order {order}", order),
-        Step::Return { lines, .. } if lines.is_empty() => {
-            say!("[Return|Returned] all goods of order {order}", order)
-        }
-        Step::Return { lines, .. } => {
-            say!("[Return|Returned] {goods} of order {order}", goods = goods(lines), order)
-        }
-        Step::Refund { .. } => {
-            say!("[Refund|Refunded] the returned or disputed goods of order {order}", order)
-        }
-        Step::Dispute { .. } => say!("[Dispute|Disputed] order {order}", order),
-        Step::Rule { refund, penalty, .. } => say!(
-            "[Close|Closed] order {order} with a refund of {refund} and a penalty of {penalty}",
-            order,
-            refund = in_point(refund),
-            penalty = in_point(penalty)
-        ),
-        Step::Close => say!("[Release|Released] the payment of order {order}", order),
-        Step::Rate { sku, stars } => {
-            say!("[Give|Gave] {stars} of 5 stars to {sku} of order {order}", stars, sku, order)
-        }
-        Step::RefundAll { .. } => say!("[Refund|Refunded] all of order {order}", order),
-        Step::WithdrawReturn => say!("[Withdraw|Withdrew] the return of order {order}", order),
-    }
-}
-
-impl Action for Act {
-    fn describe(&self, _: Option<&Receipt>) -> Description {
-        match self {
-            Self::Open(terms) => say!("[Open|Opened] the shop")
-                .note("referral", Part::Share(terms.referral_bps))
-                .note("earn", message!("{units} units of points per POINT", units = terms.earn))
-                .note("addresses", &terms.address_bucket),
-            Self::Close => say!("[Close|Closed] the shop"),
-            Self::Unstake => say!("[Withdraw|Withdrew] the shop's stake"),
-            Self::List { merchant, products } => match &products[..] {
-                [only] => say!("[List|Listed] {name}", name = &only.details.name),
-                all => say!("[List|Listed] {count} products", count = all.len()),
-            }
-            .note("shop", merchant),
-            Self::Delist { merchant, skus } => {
-                say!("[Delist|Delisted] {skus}", skus = first_few(skus.iter())).note("shop", merchant)
-            }
-            Self::Stock { merchant, sku, change, reference } => match change {
-                StockChange::Add(units) => say!("[Add|Added] {units} × {sku} to the stock", units, sku),
-                StockChange::Remove(units) => say!("[Write|Wrote] off {units} × {sku}", units, sku),
-                StockChange::Set(units) => say!("Set the stock of {sku} to {units}", sku, units),
-            }
-            .note("shop", merchant)
-            .reference(reference),
-            Self::Place(purchase) => {
-                let convert = |Conversion { merchant, units, limit }: &Conversion| {
-                    let amount = points_of(merchant, units);
-                    message!("converting {amount} to at least {limit}", amount, limit = in_point(limit))
-                        .into()
-                };
-                let price =
-                    [in_point(&purchase.max_total)].into_iter().chain(purchase.convert.iter().map(convert));
-                say!(
-                    "[Order|Ordered] {goods} from {shop} for at most {price}",
-                    goods = goods(&purchase.lines),
-                    shop = purchase.merchant,
-                    price = Part::list(price)
-                )
-                .reference(&purchase.reference)
-            }
-            Self::Update { order, step } => describe_step(*order, step),
-            Self::Bid { merchant, target, product, units } => {
-                let place = match target {
-                    Target::Banner => message!("a banner"),
-                    Target::Keyword(word) => message!("the keyword {word}", word),
-                };
-                say!(
-                    "Bid {amount} to advertise {product} with {place}",
-                    amount = in_wmall(units),
-                    product,
-                    place
-                )
-                .note("shop", merchant)
-            }
-            Self::BuyReport { merchant, limit, .. } => {
-                say!("[Buy|Bought] a market report for at most {limit}", limit = in_point(limit))
-                    .note("shop", merchant)
-            }
-        }
-    }
-
-    /// A buyer must be able to dispute without a sponsor, which is often the shop.
-    fn is_follow_up(&self) -> bool {
-        matches!(self, Self::Update { .. })
-    }
-
-    fn named(self) -> Vec<AccountId> {
-        match self {
-            Self::List { merchant, .. }
-            | Self::Delist { merchant, .. }
-            | Self::Stock { merchant, .. }
-            | Self::Bid { merchant, .. }
-            | Self::BuyReport { merchant, .. } => vec![merchant],
-            Self::Place(purchase) => vec![purchase.merchant],
-            Self::Open(_) | Self::Close | Self::Unstake | Self::Update { .. } => Vec::new(),
-        }
-    }
-
-    /// The actions do not name their assets, so this counts them for any. A stake depends on the state, so opening a
-    /// shop counts as everything.
-    fn outgoing(&self, _: AssetId) -> u64 {
-        match self {
-            Self::Open(_) => u64::MAX,
-            Self::Place(purchase) => {
-                purchase.convert.iter().map(|sale| sale.units).fold(purchase.max_total, u64::saturating_add)
-            }
-            Self::Bid { units, .. } | Self::BuyReport { limit: units, .. } => *units,
-            _ => 0,
-        }
-    }
-
-    fn visibility(&self) -> Option<Visibility> {
-        // A step that closes an order also pays its referrer, who must not learn the buyer.
-        matches!(self, Self::Update { .. })
-            .then_some(Visibility { audience: Audience::Auditors, is_batch: true })
-    }
-
-    fn since(&self) -> u16 {
-        if matches!(self, Self::Update { step: Step::RefundAll { .. } | Step::WithdrawReturn, .. }) {
-            4
-        } else {
-            0
-        }
-    }
-
-    fn is_exit(&self) -> bool {
-        matches!(self, Self::Unstake)
-    }
+    /// Adds a closed order to the report of the provider with this member id.
+    Tally { provider: u32, order: u64, buyer: AccountId },
+    /// Deletes a part of a provider's expired report.
+    DropEdition(u128),
 }

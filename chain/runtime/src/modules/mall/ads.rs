@@ -10,6 +10,7 @@ use super::rules::{MAX_CODE, period_end};
 use super::state::CODES;
 use super::words::{keyword, term, word_term, words};
 use super::{catalogue, shops};
+use crate::growth::{self, Heading};
 use crate::members::{self, Member};
 use crate::modules::prelude::*;
 use crate::wmall::{BIDS, in_wmall, listed, treasury};
@@ -93,15 +94,16 @@ fn bidding_key(member: u32, auction: u128) -> Position {
     position(member, auction >> 64 << 32 | u128::from((auction as u64 / 1000) as u32))
 }
 
-fn give_back(context: &mut Context<'_, '_>, to: &AccountId, units: u64) -> Outcome {
+fn give_back(context: &mut Context<'_, '_>, bid: &Bid, units: u64) -> Outcome {
     let pot = context.pot(BIDS);
-    pay(context, &pot, to, listed(context)?, units)
+    pay(context, &pot, &bid.payer, listed(context)?, units)?;
+    growth::book(context, [(bid.merchant, Heading::BidsReturned, units)])
 }
 
 /// Returns what is held of a bid that has left its auction.
 fn release(context: &mut Context<'_, '_>, at: u128, auction: &Auction, bid: &Bid) -> Outcome {
     context.delete(&BIDDING, &bidding_key(members::member(context, &bid.merchant)?.id, at));
-    give_back(context, &bid.payer, auction.held(bid))
+    give_back(context, bid, auction.held(bid))
 }
 
 fn next_auction(context: &mut Context<'_, '_>, target: Target) -> (u128, Auction) {
@@ -158,6 +160,7 @@ pub(super) fn bid(
     own.iter().chain(&displaced.flatten()).try_for_each(|bid| release(context, at, &auction, bid))?;
     let pot = context.pot(BIDS);
     pay(context, &payer, &pot, wmall, units)?;
+    growth::book(context, [(account, Heading::BidsPlaced, units)])?;
     context.put(&BIDDING, &bidding_key(merchant.id, at), &at);
     context.put(&AD_AUCTIONS, &Position(at), &auction);
     Ok(())
@@ -176,8 +179,11 @@ pub(super) fn advance(context: &mut Context<'_, '_>, at: u128) -> Outcome {
     }
     for (bid, price) in auction.bids.iter_mut().zip(prices) {
         bid.price = price;
-        give_back(context, &bid.payer, bid.units.saturating_sub(price))?;
-        give_back(context, &treasury(), if auction.is_income { price } else { 0 })?;
+        give_back(context, bid, bid.units.saturating_sub(price))?;
+        let pot = context.pot(BIDS);
+        let income = if auction.is_income { price } else { 0 };
+        pay(context, &pot, &treasury(), listed(context)?, income)?;
+        growth::book(context, [(bid.merchant, Heading::AdvertisingPaid, income)])?;
     }
     auction.is_decided = true;
     context.schedule(Time(auction.until_ms), encode(&Due::Auction(at)));

@@ -2,13 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use super::action::{Listing, StockChange, Variant};
+use super::action::{Listing, Movement, Variant};
 use super::error::Error;
+use super::inventory::{RecordedUnits, StockRecord};
 use super::rules::{
     MAX_ATTRIBUTES, MAX_CODE, MAX_IMAGES, MAX_LISTINGS, MAX_RETURN_DAYS, MAX_TITLE, MAX_VARIANTS,
 };
 use super::state::{
     Attribute, CATALOGUES, CODES, Details, ITEMS, Item, LAST_PRODUCT, PRODUCTS, Product, Ratings, Stock,
+    listed,
 };
 use super::words::{category_term, words};
 use super::{index, shops};
@@ -75,14 +77,6 @@ impl Listing {
     }
 }
 
-/// Returns a variant that is for sale.
-pub(super) fn listed(context: &mut Context<'_, '_>, key: &(AccountId, String)) -> Outcome<Item> {
-    let item = context.get(&ITEMS, key).filter(|item| item.is_listed);
-    item.ok_or_else(|| {
-        context.reject(Error::NotForSale.into(), format!("the shop does not sell the SKU {:?}", key.1))
-    })
-}
-
 pub(super) fn product(context: &Context<'_, '_>, id: u32) -> Outcome<Product> {
     context.get(&PRODUCTS, &Position(id.into())).ok_or(Error::NotForSale.into())
 }
@@ -95,7 +89,12 @@ fn new_product(context: &mut Context<'_, '_>, merchant: &Member, details: Detail
     Ok(Product { id, merchant: merchant.account, details, skus: Vec::new(), ratings: Ratings::default() })
 }
 
-fn list_one(context: &mut Context<'_, '_>, merchant: &Member, listing: Listing) -> Outcome {
+fn list_one(
+    context: &mut Context<'_, '_>,
+    merchant: &Member,
+    listing: Listing,
+    count: &mut StockRecord,
+) -> Outcome {
     let flaw = listing.check();
     let Listing { details, variants } = listing;
     flaw.map_err(|rule| context.reject(Code::OutOfBounds, format!("product {:?}: {rule}", details.code)))?;
@@ -127,7 +126,10 @@ fn list_one(context: &mut Context<'_, '_>, merchant: &Member, listing: Listing) 
                 .into());
         };
         let mut stock = known.map_or(Stock::default(), |item| item.stock);
-        on_hand.inspect(|units| stock.count(context, &key, *units));
+        if let Some(quantity) = on_hand {
+            count.lines.push(RecordedUnits { sku: key.1.clone(), quantity, before: stock.on_hand() });
+            stock.count(context, &key, quantity);
+        }
         let item =
             Item { product: product.id, name, is_listed: true, price, limit, return_days, category, stock };
         context.put(&ITEMS, &key, &item);
@@ -140,7 +142,11 @@ fn list_one(context: &mut Context<'_, '_>, merchant: &Member, listing: Listing) 
 pub(super) fn list(context: &mut Context<'_, '_>, merchant: &Member, products: Vec<Listing>) -> Outcome {
     shops::trading(context, merchant)?;
     require(context, (1..=MAX_LISTINGS).contains(&products.len()), "an action lists 1 to 64 products")?;
-    products.into_iter().try_for_each(|listing| list_one(context, merchant, listing))
+    let mut count = StockRecord::new(context, "", Movement::Count, "");
+    products.into_iter().try_for_each(|listing| list_one(context, merchant, listing, &mut count))?;
+    count.lines.retain(|line| line.before != u64::from(line.quantity));
+    count.save(context, merchant.id);
+    Ok(())
 }
 
 pub(super) fn delist(context: &mut Context<'_, '_>, merchant: AccountId, skus: Vec<String>) -> Outcome {
@@ -152,25 +158,5 @@ pub(super) fn delist(context: &mut Context<'_, '_>, merchant: AccountId, skus: V
         context.put(&ITEMS, &key, &item);
         index::save(context, &product);
     }
-    Ok(())
-}
-
-pub(super) fn change_stock(
-    context: &mut Context<'_, '_>,
-    key: &(AccountId, String),
-    change: StockChange,
-) -> Outcome {
-    let mut item = listed(context, key)?;
-    let available = item.stock.available;
-    match change {
-        StockChange::Add(units) => item.stock.set_available(add(available, units.into())?),
-        StockChange::Remove(units) => {
-            let short = || Error::OutOfStock { sku: key.1.clone(), available, needed: units };
-            item.stock.set_available(available.checked_sub(units.into()).ok_or_else(short)?)
-        }
-        StockChange::Set(units) => item.stock.count(context, key, units),
-    }
-    item.stock.cover_missing(context, key);
-    context.put(&ITEMS, key, &item);
     Ok(())
 }

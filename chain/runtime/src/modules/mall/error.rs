@@ -53,4 +53,34 @@ errors! {
         "another product of the shop has this SKU",
         "delist it first",
         { sku: String } => "another product has the SKU {sku}";
+    UnknownMethod = 1715, "unknown_delivery_method",
+        "the shop has no such delivery method",
+        "`wmall mall policy show` lists the shop's methods",
+        { name: String } => "the shop has no delivery method {name}";
+    UnknownLocation = 1716, "unknown_location",
+        "the shop has no such location",
+        "add it with `wmall mall policy location`; remove a location's delivery methods before the location",
+        { location: String } => "the shop has no location {location}";
+    InvalidCoupon = 1717, "invalid_coupon",
+        "the shop has no such coupon, or it is not valid now",
+        "check the code and its dates, or order without it";
+    CouponUsed = 1718, "coupon_used",
+        "the coupon is used up, in total or by this buyer",
+        "order without it";
+    CouponMinimum = 1719, "coupon_minimum",
+        "the goods cost less than the coupon requires",
+        "add goods, or order without it",
+        { minimum: Part } => "the coupon needs goods for at least {minimum}";
+    NotVerified = 1720, "not_verified",
+        "the shop sells only to buyers that are verified for this week",
+        "`wmall mall policy show` names the credential; docs/guides/buy.md has the steps";
+    Blocked = 1721, "buyer_blocked",
+        "the shop takes no orders from this buyer",
+        "ask the shop";
+    NotCustomer = 1722, "not_customer",
+        "this account has not ordered from the shop",
+        "`wmall mall customer ls` lists the customers";
+    NotProvider = 1723, "not_data_provider",
+        "the account is not an active data provider",
+        "`wmall data report providers` lists those with prices; the council admits one with `wmall data report admit`";
 }

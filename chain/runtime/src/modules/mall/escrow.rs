@@ -4,12 +4,16 @@
 //! therefore fail or exceed the work limit, whatever the merchant has done since the order was placed.
 
 use super::action::{Due, Event, NAME};
+use super::charges::Charges;
 use super::error::Error;
+use super::inventory::Bin;
 use super::order::{
-    BOUGHT, Change, DISPUTED, LINES, Line, OPEN, ORDERS, Order, OrderState, Payout, SALES, of_sale, of_shop,
+    BOUGHT, Change, DISPUTED, HANDLING, Handling, LINES, Line, OPEN, ORDERS, Order, OrderState, Payout,
+    SALES, of_sale, of_shop,
 };
-use super::reports;
 use super::state::{ITEMS, Stock};
+use super::{promotions, providers, reports, trust};
+use crate::growth::{self, Heading};
 use crate::members::{self, Member};
 use crate::modules::prelude::*;
 use crate::point::point;
@@ -25,6 +29,8 @@ pub(super) struct Escrow<'c, 'a, 'b> {
     pub(super) order: Order,
     pub(super) lines: Vec<Line>,
     pub(super) merchant: Member,
+    pub(super) charges: Charges,
+    pub(super) handling: Handling,
 }
 
 /// Moves units between two of a stock's counts.
@@ -43,11 +49,21 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
         // The lines can be large, so from protocol 4 on they are read only after the authorisation.
         let early = if context.protocol() < 4 { context.get(&LINES, &at) } else { None };
         let order = order.ok_or(Error::UnknownOrder)?;
-        let mut this =
-            Self { merchant: members::member(context, &order.merchant)?, context, order, lines: Vec::new() };
+        let merchant = members::member(context, &order.merchant)?;
+        let mut charges = Charges::plain(&order);
+        let mut handling = Handling::default();
+        if context.protocol() >= 4 {
+            charges = trust::adopt(context, merchant.id, &order);
+            handling = context.get(&HANDLING, &at).unwrap_or_default();
+        }
+        let mut this = Self { merchant, context, order, lines: Vec::new(), charges, handling };
         authorize(&mut this)?;
         this.lines = early.or_else(|| this.context.get(&LINES, &at)).unwrap_or_default();
         Ok(this)
+    }
+
+    fn person(&self) -> AccountId {
+        self.handling.pseudonym.unwrap_or(self.order.buyer)
     }
 
     pub(super) fn save(self) {
@@ -80,6 +96,9 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
         }
         (order.state, order.deadline_ms) = (state, deadline_ms);
         order.history.push(Change { state, at_ms: context.time.0, note });
+        if deadline_ms.is_none() && context.protocol() >= 4 {
+            trust::finished(context, merchant.id, order);
+        }
         emit(context, NAME, &Event::Order { order: order.id, state });
     }
 
@@ -96,15 +115,18 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
     }
 
     /// Changes the stock of each line for which `units` is not 0.
-    pub(super) fn move_stock(&mut self, units: fn(&Line) -> u32, change: fn(&mut Stock, u32)) {
-        for line in self.lines.iter().filter(|line| units(line) > 0) {
-            let key = (self.order.merchant, line.sku.clone());
-            if let Some(mut item) = self.context.get(&ITEMS, &key) {
-                change(&mut item.stock, units(line));
-                item.stock.cover_missing(self.context, &key);
-                self.context.put(&ITEMS, &key, &item);
+    pub(super) fn move_stock(&mut self, units: fn(&Line) -> u32, change: fn(&mut Stock, u32)) -> Outcome {
+        for (at, line) in self.lines.iter().enumerate().filter(|(_, line)| units(line) > 0) {
+            let variant = &(self.order.merchant, line.sku.clone());
+            let bin = Bin { variant, location: self.handling.location(at, &self.charges.location) };
+            if let Some(item) = self.context.get(&ITEMS, variant) {
+                let mut stock = bin.get(self.context, &item)?;
+                change(&mut stock, units(line));
+                stock.cover_missing(self.context, &bin.key());
+                bin.put(self.context, &item, stock);
             }
         }
+        Ok(())
     }
 
     /// Pays from the escrow to the buyer.
@@ -117,16 +139,15 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
         pay(self.context, &escrow, &self.order.buyer, point, units)
     }
 
-    /// Refunds some `units` of each line, which then stop counting towards the buyer's limits.
-    fn refund_lines(&mut self, units: fn(&Line) -> u32) -> Outcome {
+    /// Stops counting some `units` of each line towards the buyer's limits.
+    fn release_limits(&mut self, units: fn(&Line) -> u32) {
         for line in self.lines.iter().filter(|line| line.is_limited && units(line) > 0) {
-            let key = (self.order.merchant, line.sku.clone(), self.order.buyer);
+            let key = (self.order.merchant, line.sku.clone(), self.person());
             match self.context.get(&BOUGHT, &key).unwrap_or(0).saturating_sub(units(line)) {
                 0 => self.context.delete(&BOUGHT, &key),
                 left => self.context.put(&BOUGHT, &key, &left),
             }
         }
-        self.refund(self.lines.iter().map(|line| line.value(units(line))).fold(0, u64::saturating_add))
     }
 
     /// Finishes an order that was not shipped.
@@ -134,15 +155,19 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
         self.move_stock(
             |line| line.quantity,
             |stock, units| shift(&mut stock.reserved, &mut stock.available, units),
-        );
-        self.refund_lines(|line| line.quantity)?;
+        )?;
+        self.release_limits(|line| line.quantity);
+        let person = self.person();
+        promotions::count_use(self.context, self.merchant.id, &self.charges.coupon, person, -1)?;
+        self.refund(self.order.total)?;
         self.enter(state, None, note);
         Ok(())
     }
 
     /// Refunds the pending return, if there is one.
     pub(super) fn refund_return(&mut self) -> Outcome {
-        self.refund_lines(|line| line.returning)?;
+        self.release_limits(|line| line.returning);
+        self.refund(self.charges.pending_refund(&self.lines))?;
         for line in &mut self.lines {
             line.returned = line.returned.saturating_add(std::mem::take(&mut line.returning));
         }
@@ -168,19 +193,31 @@ impl<'c, 'a, 'b> Escrow<'c, 'a, 'b> {
         self.lines.iter_mut().for_each(|line| line.returning = 0);
         let kept = self.order.kept();
         let Order { id, merchant, referrer, total, refunded, .. } = self.order.clone();
-        let [fee, commission] =
-            [self.order.fee_bps, self.order.referral_bps].map(|bps| portion(kept, bps.into(), BPS));
+        let of_goods = kept.saturating_sub(self.charges.delivery_fee);
+        let fee = portion(kept, self.order.fee_bps.into(), BPS);
+        let commission = portion(of_goods, self.order.referral_bps.into(), BPS);
         let proceeds = kept.saturating_sub(fee).saturating_sub(commission);
         let escrow = self.context.pot(ESCROW);
         let point = point(self.context)?;
         pay(self.context, &escrow, &merchant, point, proceeds)?;
-        pay(self.context, &escrow, &referrer.unwrap_or(merchant), point, commission)?;
+        let (second, bps) = self.handling.second_level.unwrap_or((merchant, 0));
+        let of_second = portion(commission, bps.into(), BPS);
+        for (to, units) in
+            [(referrer.unwrap_or(merchant), commission.saturating_sub(of_second)), (second, of_second)]
+        {
+            pay(self.context, &escrow, &to, point, units)?;
+            growth::book(self.context, [(to, Heading::Commissions, units)])?;
+        }
         pay_income(self.context, &escrow, Some(merchant), fee)?;
-        self.order.payout = Some(Payout { proceeds, fee, commission, points: self.award(kept)? });
+        growth::count_fee(self.context, merchant, Some(self.order.buyer), fee)?;
+        self.order.payout = Some(Payout { proceeds, fee, commission, points: self.award(of_goods)? });
         record_sale(self.context, Sale { merchant, total, refunded, fee, commission, proceeds })?;
         self.context.put(&SALES, &of_sale(self.merchant.id, self.context.time.0, id), &id);
         if kept > 0 {
-            reports::count(self.context, &self.order.buyer, &self.lines);
+            reports::count(self.context, &self.order.buyer, &self.lines, &self.charges);
+            if self.context.protocol() >= 4 {
+                providers::closed(self.context, &merchant, id, self.order.buyer);
+            }
         }
         let is_returned = self.lines.iter().all(|line| line.kept() == 0);
         self.enter(if is_returned { OrderState::Returned } else { OrderState::Closed }, None, note);

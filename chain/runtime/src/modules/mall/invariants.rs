@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 
 use super::ads::AD_AUCTIONS;
+use super::charges::{CHARGES, Charges};
 use super::index;
-use super::order::{LINES, OPEN, ORDERS, Order};
+use super::inventory::Bin;
+use super::order::{HANDLING, LINES, OPEN, ORDERS, Order};
 use super::state::{ITEMS, PRODUCTS, SHOPS, Stock};
 use crate::members::ROSTER;
 use crate::modules::prelude::*;
@@ -21,16 +23,24 @@ pub(super) fn broken(state: Reader<'_>) -> Result<Option<String>, StateError> {
     let products = all(state, &PRODUCTS)?;
     let listed =
         products.iter().flat_map(|product| product.skus.iter().map(|sku| (product.merchant, sku.clone())));
-    let mut reserved: BTreeMap<(AccountId, String), u64> = listed.map(|key| (key, 0)).collect();
+    let mut reserved = BTreeMap::from_iter(listed.map(|key| ((key, String::new()), 0u64)));
     for order in orders.iter().filter(|order| order.awaits_shipping()) {
-        for line in state.get(&LINES, &Position(order.id.into()))?.unwrap_or_default() {
-            let units = reserved.entry((order.merchant, line.sku)).or_default();
+        let at = Position(order.id.into());
+        let charges = state.get(&CHARGES, &at)?.unwrap_or_else(|| Charges::plain(order));
+        let handling = state.get(&HANDLING, &at)?.unwrap_or_default();
+        if charges.total() != order.total {
+            return Ok(Some(format!("the charges of order {} differ from its total", order.id)));
+        }
+        for (index, line) in state.get(&LINES, &at)?.unwrap_or_default().into_iter().enumerate() {
+            let location = handling.location(index, &charges.location).into();
+            let units = reserved.entry(((order.merchant, line.sku), location)).or_default();
             *units = units.saturating_add(line.quantity.into());
         }
     }
-    for (key, ordered) in reserved {
-        let Stock { received, available, reserved, sold } =
-            state.get(&ITEMS, &key)?.map(|item| item.stock).unwrap_or_default();
+    for ((key, location), ordered) in reserved {
+        let bin = Bin { variant: &key, location: &location };
+        let stock = state.get(&ITEMS, &key)?.map(|item| bin.get(&state, &item)).transpose()?;
+        let Stock { received, available, reserved, sold } = stock.unwrap_or_default();
         if sum([available, reserved, sold]) != received.into() || reserved != ordered {
             return Ok(Some(format!("the stock of {:?} does not add up", key.1)));
         }

@@ -4,14 +4,21 @@
 mod action;
 mod ads;
 mod catalogue;
+mod charges;
+mod describe;
 mod error;
 mod escrow;
 mod index;
 mod invariants;
+mod inventory;
 mod matching;
+mod notices;
 mod order;
 mod parameters;
 mod place;
+mod policy;
+mod promotions;
+mod providers;
 mod prune;
 mod query;
 mod reports;
@@ -20,28 +27,56 @@ mod shops;
 mod state;
 mod steps;
 mod storefront;
+mod trust;
 mod words;
 
 use self::action::Due;
 pub use self::action::{
-    Act, Conversion, Event, Listing, Purchase, Step, StockChange, Target, Units, Variant,
+    Act, Conversion, Detail, Event, Listing, Movement, Purchase, ReportPrices, Step, StockChange, Target,
+    Units, Variant,
 };
 pub use self::ads::{Auction, Bid};
+pub use self::charges::{CHARGES, Charges, Choices, Fulfilment, OrderQuote};
 use self::error::Error;
 pub use self::index::Category;
+pub use self::inventory::{LocalStock, RecordedUnits, StockRecord};
 pub use self::matching::{Clause, SearchIndex};
+pub use self::notices::OrderNotice;
 pub use self::order::{Change, Delivery, LINES, Line, ORDERS, Order, OrderState, Payout};
 pub use self::parameters::STAKE;
 pub(crate) use self::place::{MAX_CONVERSIONS, sell_all};
-pub use self::query::{Query, WholeOrder};
+pub use self::policy::{DeliveryMethod, MAX_METHODS, POLICIES, Policy, Verification};
+pub use self::promotions::{Coupon, Discount, IssuedCoupon, Markdown, Pricing, SalePrice};
+pub use self::providers::{DataProvider, ProviderReport, ReportRow};
+pub use self::query::{OrderDetails, Query, WholeOrder};
 pub use self::reports::{Group, Report};
-pub use self::rules::{DEFAULT_RETURN_DAYS, MAX_LINES, MAX_LISTINGS, MAX_VARIANTS, MIN_GROUP, PAGE_SIZE};
+pub use self::rules::{
+    DEFAULT_RETURN_DAYS, MAX_BATCH, MAX_LINES, MAX_LISTINGS, MAX_VARIANTS, MIN_GROUP, PAGE_SIZE,
+};
 pub use self::state::{Attribute, Details, FileHash, PRODUCTS, Product, Ratings, SHOPS, Shop, Stock, Terms};
 pub use self::steps::Party;
 pub use self::storefront::{Offer, OfferedVariant, Results, Search, score};
-use crate::members::{Right, authorize};
+pub use self::trust::{Conduct, CreditRating, ShopCustomer};
+use crate::members::{Member, Right, authorize};
 use crate::modules::prelude::*;
 use crate::payments::once;
+
+/// Returns a merchant that has a shop, if the sender may change its prices.
+fn managed(context: &Context<'_, '_>, merchant: &AccountId) -> Outcome<Member> {
+    let member = authorize(context, merchant, Right::Finance)?;
+    shops::load(context, merchant).map(|_| member)
+}
+
+/// Returns a merchant, if the sender may change its stock.
+fn stocked(context: &Context<'_, '_>, merchant: &AccountId) -> Outcome<Member> {
+    authorize(context, merchant, Right::Till).or_else(|_| authorize(context, merchant, Right::Finance))
+}
+
+fn place_once(context: &mut Context<'_, '_>, purchase: Purchase, choices: Choices) -> Outcome {
+    // A retry gets new prices and seals the address again, so a reference stands only for the goods.
+    let goods = Body { module: MALL_MODULE, payload: encode(&(purchase.merchant, &purchase.lines)) };
+    once(context, &purchase.reference.clone(), &goods, |context| place::place(context, purchase, choices))
+}
 
 pub(crate) struct Mall;
 
@@ -51,7 +86,7 @@ impl Module for Mall {
     const SINCE: u16 = 3;
     const PARAMETERS: &'static [ModuleParameter] = parameters::ALL;
     const ERRORS: &'static [ResultCode] = Error::ALL;
-    const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&SHOPS, &PRODUCTS];
+    const PUBLIC_TABLES: &'static [&'static dyn AnyTable] = &[&SHOPS, &PRODUCTS, &POLICIES];
 
     type Act = Act;
     type Due = Due;
@@ -72,16 +107,50 @@ impl Module for Mall {
             }
             Act::Stock { merchant, ref sku, change, ref reference } => {
                 once(context, reference, &act.body(), |context| {
-                    authorize(context, &merchant, Right::Till)
-                        .or_else(|_| authorize(context, &merchant, Right::Finance))?;
-                    catalogue::change_stock(context, &(merchant, sku.clone()), change)
+                    let shop = stocked(context, &merchant)?;
+                    let (movement, quantity) = match change {
+                        StockChange::Add(units) => (Movement::Receipt, units),
+                        StockChange::Remove(units) => (Movement::WriteOff, units),
+                        StockChange::Set(units) => (Movement::Count, units),
+                    };
+                    let line = Units { sku: sku.clone(), quantity };
+                    StockRecord::new(context, "", movement, reference).apply(context, &shop, &[line])
                 })
             }
-            Act::Place(purchase) => {
-                // A retry gets new prices and seals the address again, so a reference stands only for the goods.
-                let goods =
-                    Body { module: MALL_MODULE, payload: encode(&(purchase.merchant, &purchase.lines)) };
-                once(context, &purchase.reference.clone(), &goods, |context| place::place(context, *purchase))
+            Act::Inventory { merchant, ref location, ref movement, ref lines, ref reference } => {
+                once(context, reference, &act.body(), |context| {
+                    let shop = stocked(context, &merchant)?;
+                    StockRecord::new(context, location, movement.clone(), reference)
+                        .apply(context, &shop, lines)
+                })
+            }
+            Act::Place(purchase) => place_once(context, *purchase, Choices::default()),
+            Act::Checkout { purchase, choices } => place_once(context, *purchase, choices),
+            Act::SetPolicy { merchant, policy } => {
+                policy.save(context, &managed(context, &merchant)?.account)
+            }
+            Act::SetSales { merchant, markdowns } => {
+                promotions::set_sales(context, managed(context, &merchant)?.account, markdowns)
+            }
+            Act::SetServices { merchant, skus, is_service } => {
+                promotions::set_services(context, managed(context, &merchant)?.account, skus, is_service)
+            }
+            Act::SetCoupon { merchant, coupon } => {
+                promotions::set_coupon(context, managed(context, &merchant)?.id, coupon)
+            }
+            Act::EndCoupon { merchant, code } => {
+                promotions::end_coupon(context, managed(context, &merchant)?.id, &code)
+            }
+            Act::Block { merchant, buyer, is_blocked } => {
+                trust::block(context, managed(context, &merchant)?.id, buyer, is_blocked)
+            }
+            Act::OfferReports(prices) => providers::offer(context, prices),
+            Act::ShareSales { provider } => {
+                providers::share_sales(context, shops::load(context, &context.sender)?.merchant, provider)
+            }
+            Act::BuyProviderReport { member, provider, until_ms, detail, limit } => {
+                let buyer = authorize(context, &member, Right::Finance)?;
+                providers::buy(context, &buyer, &provider, until_ms, detail, limit)
             }
             Act::Update { order, step } => steps::take(context, order, step),
             Act::Bid { merchant, target, product, units } => {
@@ -101,7 +170,14 @@ impl Module for Mall {
                 if from == 0 {
                     context.schedule(context.time, encode(&Due::DropIndex));
                 }
-                prune::migrate(context, from);
+                prune::migrate(context, from)
+            }
+            Due::Tally { provider, order, buyer } => {
+                providers::tally(context, provider, order, buyer);
+                Ok(())
+            }
+            Due::DropEdition(at) => {
+                providers::drop_edition(context, at);
                 Ok(())
             }
             Due::DropIndex => {
@@ -117,7 +193,9 @@ impl Module for Mall {
     }
 
     fn readers(key: &Key, state: Reader<'_>) -> Result<Vec<Audience>, StateError> {
-        let Some(at) = ORDERS.position_of(key).or(LINES.position_of(key)) else { return Ok(Vec::new()) };
+        let Some(at) = ORDERS.position_of(key).or(LINES.position_of(key)).or(CHARGES.position_of(key)) else {
+            return Ok(Vec::new());
+        };
         // That an order does not exist is no secret.
         let Some(order) = state.get(&ORDERS, &at)? else { return Ok(vec![Audience::Everyone]) };
         let arbiters = order.entered_ms(OrderState::Disputed).map(|_| Audience::Governance);

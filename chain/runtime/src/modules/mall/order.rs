@@ -22,6 +22,26 @@ pub(super) const SALES: Table<Position, u64> = Table::new(MALL_MODULE, "sales");
 /// The units of a limited variant that a buyer has ordered and kept, by merchant, SKU and buyer.
 pub(super) const BOUGHT: Table<(AccountId, String, AccountId), u32> = Table::new(MALL_MODULE, "bought");
 
+/// What only the module needs to know of an order, by its number. An order without any of it has no entry.
+pub(super) const HANDLING: Table<Position, Handling> = Table::new(MALL_MODULE, "handling");
+
+#[derive(Default, PartialEq, Encode, Decode)]
+pub(super) struct Handling {
+    /// The id under which the order counts towards limits, if that is not the buyer's account.
+    pub(super) pseudonym: Option<AccountId>,
+    /// The referrer's own referrer, with its share of the commission in basis points.
+    pub(super) second_level: Option<(AccountId, u16)>,
+    /// The indexes of the lines that are services, in ascending order.
+    pub(super) services: Vec<u16>,
+}
+
+impl Handling {
+    /// Returns the location of a line's stock. That of a service is always the main stock.
+    pub(super) fn location<'a>(&self, line: usize, of_order: &'a str) -> &'a str {
+        if self.services.binary_search(&(line as u16)).is_ok() { "" } else { of_order }
+    }
+}
+
 /// The indexes have 48 bits for an order's number, and as many for a time.
 pub(super) const MAX_NUMBER: u64 = (1 << 48) - 1;
 

@@ -25,4 +25,6 @@ parameters! {
     [since 4]
     RETENTION = "mall.retention_s", 400 * DAY_S, (10, 3660 * DAY_S),
         "Time until a finished order leaves the state, in seconds";
+    PROVIDER_PERIOD = "mall.provider_period_s", 30 * DAY_S, DEADLINES,
+        "Time that one report of a data provider covers, in seconds";
 }

@@ -3,16 +3,22 @@
 use std::collections::BTreeMap;
 
 use super::action::{Conversion, Purchase, Units};
+use super::charges::{Basket, Charges, Choices};
 use super::error::Error;
 use super::escrow::{Escrow, shift};
+use super::inventory::Bin;
 use super::order::{
-    BOUGHT, Delivery, LAST_ORDER, Line, OPEN, Order, OrderState, PURCHASES, SHOP_ORDERS, of_buyer, of_shop,
+    BOUGHT, Delivery, HANDLING, Handling, LAST_ORDER, Line, OPEN, Order, OrderState, PURCHASES, SHOP_ORDERS,
+    of_buyer, of_shop,
 };
 use super::parameters::{ACCEPT, FEE};
+use super::policy::Policy;
+use super::promotions::{self, Pricing};
 use super::rules::MAX_LINES;
-use super::state::ITEMS;
-use super::{catalogue, shops};
+use super::state::listed;
+use super::{shops, trust};
 use crate::exchange::Market;
+use crate::growth::REFERRERS;
 use crate::members;
 use crate::modules::prelude::*;
 use crate::point::{in_point, point};
@@ -40,32 +46,37 @@ pub(super) fn merged(context: &mut Context<'_, '_>, lines: Vec<Units>) -> Outcom
     Ok(all)
 }
 
-fn reserve(context: &mut Context<'_, '_>, key: (AccountId, String), quantity: u32) -> Outcome<Line> {
-    let mut item = catalogue::listed(context, &key)?;
-    let sku = &key.1;
-    if item.stock.available < quantity.into() {
-        return Err(Error::OutOfStock {
-            sku: sku.clone(),
-            available: item.stock.available,
-            needed: quantity,
-        }
-        .into());
+fn reserve(
+    context: &mut Context<'_, '_>,
+    bin: &Bin<'_>,
+    quantity: u32,
+    person: AccountId,
+    pricing: Option<&Pricing>,
+) -> Outcome<Line> {
+    let (merchant, sku) = bin.variant;
+    let item = listed(context, bin.variant)?;
+    let mut stock = bin.get(context, &item)?;
+    if stock.available < quantity.into() {
+        return Err(
+            Error::OutOfStock { sku: sku.clone(), available: stock.available, needed: quantity }.into()
+        );
     }
     if let Some(limit) = item.limit {
-        let of_buyer = (key.0, sku.clone(), context.sender);
+        let of_buyer = (*merchant, sku.clone(), person);
         let before = context.get(&BOUGHT, &of_buyer).unwrap_or(0);
         let Some(bought) = before.checked_add(quantity).filter(|bought| *bought <= limit) else {
             return Err(Error::BuyerLimit { sku: sku.clone(), limit, bought: before }.into());
         };
         context.put(&BOUGHT, &of_buyer, &bought);
     }
-    item.price.checked_mul(quantity.into()).ok_or(Code::Overflow)?;
-    shift(&mut item.stock.available, &mut item.stock.reserved, quantity);
-    context.put(&ITEMS, &key, &item);
+    let price = pricing.map_or(item.price, |pricing| pricing.price_at(context.time.0));
+    price.checked_mul(quantity.into()).ok_or(Code::Overflow)?;
+    shift(&mut stock.available, &mut stock.reserved, quantity);
+    bin.put(context, &item, stock);
     Ok(Line {
-        sku: key.1,
+        sku: sku.clone(),
         product: item.product,
-        price: item.price,
+        price,
         quantity,
         returning: 0,
         returned: 0,
@@ -80,11 +91,11 @@ fn reserve(context: &mut Context<'_, '_>, key: (AccountId, String), quantity: u3
 fn agreed_total(
     context: &mut Context<'_, '_>,
     lines: &[Line],
+    charges: &Charges,
     max_total: u64,
     min_days: u16,
 ) -> Outcome<u64> {
-    let total =
-        u64::try_from(sum(lines.iter().map(|line| line.value(line.quantity)))).map_err(|_| Code::Overflow)?;
+    let total = charges.total();
     let reason = match lines.iter().find(|line| line.return_days < min_days) {
         Some(Line { sku, return_days, .. }) => {
             format!("{sku:?} has a return period of only {return_days} days")
@@ -98,8 +109,17 @@ fn agreed_total(
     Err(context.reject(Error::TermsChanged.into(), reason))
 }
 
-pub(super) fn place(context: &mut Context<'_, '_>, purchase: Purchase) -> Outcome {
-    let Purchase { merchant, lines, max_total, min_return_days, convert, address, referrer, .. } = purchase;
+/// Returns the referrer that the buyer is bound to, or else the one that the order names.
+fn referrer_of(context: &Context<'_, '_>, purchase: &Purchase) -> Option<AccountId> {
+    match (context.protocol() >= 4).then(|| context.get(&REFERRERS, &context.sender)).flatten() {
+        Some(bound) => (bound != purchase.merchant).then_some(bound),
+        None => purchase.referrer,
+    }
+}
+
+pub(super) fn place(context: &mut Context<'_, '_>, purchase: Purchase, choices: Choices) -> Outcome {
+    let referrer = referrer_of(context, &purchase);
+    let Purchase { merchant, lines, max_total, min_return_days, convert, address, .. } = purchase;
     let buyer = context.sender;
     let member = members::member(context, &merchant)?;
     let terms = shops::trading(context, &member)?.terms;
@@ -108,11 +128,31 @@ pub(super) fn place(context: &mut Context<'_, '_>, purchase: Purchase) -> Outcom
     require(context, address.is_none() || !terms.address_bucket.is_empty(), "this shop takes no addresses")?;
     require(context, convert.len() <= MAX_CONVERSIONS, "an order converts at most 8 kinds of points")?;
     referrer.iter().try_for_each(|referrer| context.check_account(referrer))?;
-    let lines = merged(context, lines)?
-        .into_iter()
-        .map(|(sku, quantity)| reserve(context, (merchant, sku), quantity));
+    let wanted = merged(context, lines)?;
+    let policy = Policy::of(context, &merchant);
+    let person = policy.person(context)?;
+    let mut charges = Charges::default();
+    let mut pricings = Vec::new();
+    if context.protocol() >= 4 {
+        trust::check_not_blocked(context, member.id, person)?;
+        (charges, pricings) =
+            Basket::read(context, merchant, wanted.clone(), choices)?.price(context.time.0)?;
+        promotions::count_use(context, member.id, &charges.coupon, person, 1)?;
+    }
+    let second_level =
+        referrer.filter(|_| policy.second_level_bps > 0).and_then(|first| context.get(&REFERRERS, &first));
+    let handling = Handling {
+        pseudonym: (person != buyer).then_some(person),
+        second_level: second_level.filter(|account| *account != buyer).zip(Some(policy.second_level_bps)),
+        services: (0..).zip(&pricings).filter(|(_, pricing)| pricing.is_service).map(|(at, _)| at).collect(),
+    };
+    let lines = wanted.into_iter().enumerate().map(|(at, (sku, quantity))| {
+        let bin = Bin { variant: &(merchant, sku), location: handling.location(at, &charges.location) };
+        reserve(context, &bin, quantity, person, pricings.get(at))
+    });
     let lines = lines.collect::<Result<Vec<_>, _>>()?;
-    let total = agreed_total(context, &lines, max_total, min_return_days)?;
+    charges.goods = lines.iter().map(|line| line.value(line.quantity)).try_fold(0, add)?;
+    let total = agreed_total(context, &lines, &charges, max_total, min_return_days)?;
     sell_all(context, convert)?;
     let escrow = context.pot(ESCROW);
     let id = add(context.get(&LAST_ORDER, &()).unwrap_or(0), 1)?;
@@ -138,7 +178,13 @@ pub(super) fn place(context: &mut Context<'_, '_>, purchase: Purchase) -> Outcom
         history: Vec::new(),
         timer: 0,
     };
-    let mut escrow = Escrow { context, order, lines, merchant: member };
+    if context.protocol() >= 4 {
+        trust::placed(context, member.id, &order, &charges, person);
+    }
+    if handling != Handling::default() {
+        context.put(&HANDLING, &Position(id.into()), &handling);
+    }
+    let mut escrow = Escrow { context, order, lines, merchant: member, charges, handling };
     escrow.wait(OrderState::Placed, &ACCEPT, String::new());
     escrow.save();
     Ok(())

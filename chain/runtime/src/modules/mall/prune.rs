@@ -1,8 +1,10 @@
 //! Removes finished orders from the state, from protocol 4 on. Their transactions stay in the blocks.
 
 use super::action::Due;
-use super::order::{LINES, ORDERS, PURCHASES, SALES, SHOP_ORDERS, of_buyer, of_sale, of_shop};
+use super::charges::CHARGES;
+use super::order::{HANDLING, LINES, ORDERS, PURCHASES, SALES, SHOP_ORDERS, of_buyer, of_sale, of_shop};
 use super::parameters::RETENTION;
+use super::trust;
 use crate::members;
 use crate::modules::prelude::*;
 
@@ -14,14 +16,18 @@ pub(super) fn schedule(context: &mut Context<'_, '_>, order: u64) {
     }
 }
 
-pub(super) fn migrate(context: &mut Context<'_, '_>, from: u64) {
+pub(super) fn migrate(context: &mut Context<'_, '_>, from: u64) -> Outcome {
     let page = context.scan(&ORDERS, from.into()..=u64::MAX.into(), BATCH);
-    page.iter()
-        .filter(|(_, order)| order.deadline_ms.is_none())
-        .for_each(|(_, order)| schedule(context, order.id));
+    for (_, order) in &page {
+        trust::adopt(context, members::member(context, &order.merchant)?.id, order);
+        if order.deadline_ms.is_none() {
+            schedule(context, order.id);
+        }
+    }
     if let Some((_, last)) = page.last().filter(|_| page.len() == BATCH) {
         context.schedule(context.time, encode(&Due::Migrate(last.id.saturating_add(1))));
     }
+    Ok(())
 }
 
 pub(super) fn remove(context: &mut Context<'_, '_>, id: u64) -> Outcome {
@@ -30,6 +36,9 @@ pub(super) fn remove(context: &mut Context<'_, '_>, id: u64) -> Outcome {
     let shop = members::member(context, &order.merchant)?.id;
     context.delete(&ORDERS, &at);
     context.delete(&LINES, &at);
+    context.delete(&CHARGES, &at);
+    context.delete(&HANDLING, &at);
+    trust::pruned(context, shop, order.buyer)?;
     context.delete(&PURCHASES, &of_buyer(&order.buyer, id));
     context.delete(&SHOP_ORDERS, &of_shop(shop, id));
     context.delete(&SALES, &of_sale(shop, order.history.last().map_or(0, |last| last.at_ms), id));

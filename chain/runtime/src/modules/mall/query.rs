@@ -1,16 +1,23 @@
 //! The mall's queries, and who may run each.
 
-use super::action::Target;
+use super::action::{Detail, Target, Units};
 use super::ads::{self, Auction};
+use super::charges::{Basket, CHARGES, Charges, Choices, OrderQuote};
 use super::index::Category;
+use super::inventory::{self, LocalStock, StockRecord};
+use super::notices::{self, OrderNotice};
 use super::order::{
     DISPUTED, LINES, Line, MAX_NUMBER, OPEN, ORDERS, Order, OrderState, PURCHASES, SALES, SHOP_ORDERS,
     of_buyer, of_sale, of_shop,
 };
+use super::policy::{POLICIES, Policy};
+use super::promotions::{self, IssuedCoupon, Pricing};
+use super::providers::{self, DataProvider, ProviderReport, ReportRow, SHARING};
 use super::reports::{self, Group, Report};
 use super::rules::{MAX_LINES, PAGE_SIZE};
 use super::state::{CATALOGUES, SHOPS, Shop};
 use super::storefront::{self, Offer, OfferedVariant, Results, Search, Shelf};
+use super::trust::{self, CreditRating, ShopCustomer};
 use crate::members::MEMBERS;
 use crate::modules::prelude::*;
 
@@ -25,6 +32,26 @@ pub struct WholeOrder {
     pub order: Order,
     /// Its lines, by SKU.
     pub lines: Vec<Line>,
+}
+
+/// An order with its lines and the parts of its total. In JSON it is a [`WholeOrder`] with one more field.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct OrderDetails {
+    /// The order.
+    #[serde(flatten)]
+    pub order: Order,
+    /// Its lines, by SKU.
+    pub lines: Vec<Line>,
+    /// Null before protocol 4.
+    #[serde(default)]
+    pub charges: Option<Charges>,
+}
+
+impl OrderDetails {
+    /// Returns the charges, also of an order from before protocol 4.
+    pub fn charges(&self) -> Charges {
+        self.charges.clone().unwrap_or_else(|| Charges::plain(&self.order))
+    }
 }
 
 /// A query of the mall module. `at_ms` is the current time.
@@ -69,6 +96,37 @@ pub enum Query {
     Reports { merchant: AccountId, at_ms: u64 },
     /// The groups of a market report, or null if the merchant has not bought it.
     Report { merchant: AccountId, until_ms: u64 },
+    /// A shop's delivery methods, locations and conditions.
+    Policy(AccountId),
+    /// The list and sale prices of up to 1,400 SKUs of a shop, each null if it is not listed.
+    Pricing { merchant: AccountId, skus: Vec<String> },
+    /// What an order would cost.
+    Quote { merchant: AccountId, lines: Vec<Units>, choices: Choices, at_ms: u64 },
+    /// Up to 256 coupons of a shop, after the one with a code.
+    Coupons { merchant: AccountId, after: Option<String> },
+    /// The stock of up to 256 SKUs at each location that has had any.
+    Inventory { merchant: AccountId, skus: Vec<String> },
+    /// Up to 24 of a shop's last 1,024 stock records, newest first, below a number.
+    StockRecords { merchant: AccountId, before: Option<u64> },
+    /// A merchant's credit rating.
+    ShopRating(AccountId),
+    /// A buyer's credit rating.
+    BuyerRating(AccountId),
+    /// One customer of a shop, or null.
+    Customer { merchant: AccountId, buyer: AccountId },
+    /// Up to 256 customers of a shop, after an account.
+    Customers { merchant: AccountId, after: Option<AccountId> },
+    /// The last 256 changes since a time, newest first, of an account's 256 newest purchases and sales, and of its shop's
+    /// 4,096 newest open orders.
+    Notices { account: AccountId, since_ms: u64 },
+    /// Up to 256 active data providers that have set their prices.
+    Providers,
+    /// The provider with which a shop shares its sales, or null.
+    Sharing(AccountId),
+    /// A provider's reports on its last 24 periods with sales.
+    ProviderReports { provider: AccountId, member: AccountId, at_ms: u64 },
+    /// The rows of a provider's report, or null if the member has not bought this level.
+    ProviderReport { provider: AccountId, member: AccountId, until_ms: u64, detail: Detail },
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -81,20 +139,48 @@ pub(crate) enum Response {
     Results(Results),
     Categories(Vec<Category>),
     Offers(Vec<Offer>),
-    Order(Option<WholeOrder>),
+    Order(Option<Box<OrderDetails>>),
     Orders(Vec<Order>),
-    Sales(Vec<WholeOrder>),
+    Sales(Vec<OrderDetails>),
     Auctions(Vec<Auction>),
     Reports(Vec<Report>),
     Report(Option<Vec<Group>>),
+    Policy(Policy),
+    Pricing(Vec<Option<Pricing>>),
+    Quote(OrderQuote),
+    Coupons(Vec<IssuedCoupon>),
+    Inventory(Vec<LocalStock>),
+    StockRecords(Vec<StockRecord>),
+    Rating(CreditRating),
+    Customer(Option<ShopCustomer>),
+    Customers(Vec<ShopCustomer>),
+    Notices(Vec<OrderNotice>),
+    Providers(Vec<DataProvider>),
+    Sharing(Option<AccountId>),
+    ProviderReports(Vec<ProviderReport>),
+    ProviderReport(Option<Vec<ReportRow>>),
 }
 
-fn whole(state: Reader<'_>, id: u64) -> Result<Option<WholeOrder>, StateError> {
+fn whole(state: Reader<'_>, id: u64) -> Result<Option<OrderDetails>, StateError> {
     let at = Position(id.into());
-    Ok(state
-        .get(&ORDERS, &at)?
-        .zip(state.get(&LINES, &at)?)
-        .map(|(order, lines)| WholeOrder { order, lines }))
+    let charges = state.get(&CHARGES, &at)?;
+    Ok(state.get(&ORDERS, &at)?.zip(state.get(&LINES, &at)?).map(|(order, lines)| OrderDetails {
+        order,
+        lines,
+        charges,
+    }))
+}
+
+fn order_if(state: Reader<'_>, id: u64, is_visible: impl Fn(&Order) -> bool) -> Read<Response> {
+    Ok(Response::Order(whole(state, id)?.filter(|found| is_visible(&found.order)).map(Box::new)))
+}
+
+fn variants(state: Reader<'_>, merchant: AccountId, skus: Vec<String>) -> Read<Vec<Option<OfferedVariant>>> {
+    let policy = state.get(&POLICIES, &merchant)?.unwrap_or_default();
+    skus.into_iter()
+        .take(MAX_LINES)
+        .map(|sku| storefront::variant(state, (merchant, sku), &policy, None, false))
+        .collect()
 }
 
 /// Returns the first orders of an index between two positions.
@@ -107,7 +193,7 @@ fn orders(
     ids.into_iter().filter_map(|id| state.get(&ORDERS, &Position(id.into())).transpose()).collect()
 }
 
-fn sales(state: Reader<'_>, [first, end]: [Position; 2]) -> Result<Vec<WholeOrder>, StateError> {
+fn sales(state: Reader<'_>, [first, end]: [Position; 2]) -> Result<Vec<OrderDetails>, StateError> {
     let mut all = Vec::new();
     let mut lines = 0usize;
     for id in if first < end { page(state, &SALES, first.0..=end.0, PAGE)? } else { Vec::new() } {
@@ -143,6 +229,11 @@ impl ModuleQuery for Query {
             | Self::Search(_)
             | Self::Categories
             | Self::Banners { .. }
+            | Self::Policy(_)
+            | Self::Pricing { .. }
+            | Self::Quote { .. }
+            | Self::ShopRating(_)
+            | Self::Providers
             | Self::Auctions(_) => Audience::Everyone,
             Self::Catalogue { merchant: account, .. }
             | Self::Order { party: Some(account), .. }
@@ -150,6 +241,16 @@ impl ModuleQuery for Query {
             | Self::Orders { merchant: account, .. }
             | Self::Sales { merchant: account, .. }
             | Self::Bids(account)
+            | Self::Coupons { merchant: account, .. }
+            | Self::Inventory { merchant: account, .. }
+            | Self::StockRecords { merchant: account, .. }
+            | Self::Customer { merchant: account, .. }
+            | Self::Customers { merchant: account, .. }
+            | Self::BuyerRating(account)
+            | Self::Sharing(account)
+            | Self::Notices { account, .. }
+            | Self::ProviderReports { member: account, .. }
+            | Self::ProviderReport { member: account, .. }
             | Self::Reports { merchant: account, .. }
             | Self::Report { merchant: account, .. } => Audience::Account(account),
             Self::Dispute(_) | Self::Disputes { .. } => Audience::Governance,
@@ -165,13 +266,7 @@ impl ModuleQuery for Query {
         Ok(match self {
             Self::Shop(merchant) => Response::Shop(state.get(&SHOPS, &merchant)?),
             Self::Product { id, at_ms } => Response::Product(Shelf::new(state, at_ms).offer(id, false)?),
-            Self::Variants { merchant, skus } => {
-                let all = skus
-                    .into_iter()
-                    .take(MAX_LINES)
-                    .map(|sku| storefront::variant(state, (merchant, sku), false));
-                Response::Variants(all.collect::<Result<_, _>>()?)
-            }
+            Self::Variants { merchant, skus } => Response::Variants(variants(state, merchant, skus)?),
             Self::Search(search) => Response::Results(search.run(state, &state)?),
             Self::Categories => Response::Categories(storefront::categories(state)?),
             Self::Banners { at_ms } => {
@@ -183,14 +278,12 @@ impl ModuleQuery for Query {
                 let all = ids.into_iter().filter_map(|id| shelf.offer(id, true).transpose());
                 Response::Offers(all.collect::<Result<_, _>>()?)
             }
-            Self::Order { id, party } => {
-                Response::Order(whole(state, id)?.filter(|WholeOrder { order, .. }| {
-                    party.is_none_or(|party| [order.buyer, order.merchant].contains(&party))
-                }))
+            Self::Order { id, party } => order_if(state, id, |order| {
+                party.is_none_or(|party| [order.buyer, order.merchant].contains(&party))
+            })?,
+            Self::Dispute(id) => {
+                order_if(state, id, |order| order.entered_ms(OrderState::Disputed).is_some())?
             }
-            Self::Dispute(id) => Response::Order(
-                whole(state, id)?.filter(|found| found.order.entered_ms(OrderState::Disputed).is_some()),
-            ),
             Self::Disputes { from } => {
                 Response::Orders(orders(state, &DISPUTED, [from, u64::MAX].map(|id| Position(id.into())))?)
             }
@@ -216,6 +309,43 @@ impl ModuleQuery for Query {
                 ads::normalised(&target, state.protocol()?.0)
                     .map_or(Ok(Vec::new()), |target| ads::of_target(state, &target))?,
             ),
+            Self::Policy(merchant) => Response::Policy(state.get(&POLICIES, &merchant)?.unwrap_or_default()),
+            Self::Pricing { merchant, skus } => {
+                let all = skus.into_iter().take(MAX_LINES).map(|sku| Pricing::of(&state, &(merchant, sku)));
+                Response::Pricing(all.collect::<Read<_>>()?)
+            }
+            Self::Quote { merchant, lines, choices, at_ms } => {
+                let lines = lines.into_iter().take(MAX_LINES).map(|line| (line.sku, line.quantity));
+                Response::Quote(Basket::read(&state, merchant, lines, choices)?.quote(at_ms))
+            }
+            Self::Coupons { merchant, after } => {
+                Response::Coupons(promotions::coupons(state, member(merchant)?, after)?)
+            }
+            Self::Inventory { merchant, skus } => {
+                Response::Inventory(inventory::levels(state, merchant, skus)?)
+            }
+            Self::StockRecords { merchant, before } => {
+                Response::StockRecords(inventory::records(state, member(merchant)?, before)?)
+            }
+            Self::ShopRating(merchant) => Response::Rating(CreditRating::of_shop(state, &merchant)?),
+            Self::BuyerRating(buyer) => Response::Rating(CreditRating::of_buyer(state, &buyer)?),
+            Self::Customer { merchant, buyer } => {
+                Response::Customer(trust::customer(state, member(merchant)?, buyer)?)
+            }
+            Self::Customers { merchant, after } => {
+                Response::Customers(trust::customers(state, member(merchant)?, after)?)
+            }
+            Self::Notices { account, since_ms } => {
+                Response::Notices(notices::since(state, account, member(account)?, since_ms)?)
+            }
+            Self::Providers => Response::Providers(providers::list(state)?),
+            Self::Sharing(merchant) => Response::Sharing(state.get(&SHARING, &merchant)?),
+            Self::ProviderReports { provider, member, at_ms } => {
+                Response::ProviderReports(providers::reports(state, &provider, &member, at_ms)?)
+            }
+            Self::ProviderReport { provider, member, until_ms, detail } => {
+                Response::ProviderReport(providers::read(state, &provider, &member, until_ms, detail)?)
+            }
             Self::Bids(merchant) => Response::Auctions(ads::of_member(state, member(merchant)?)?),
             Self::Reports { merchant, at_ms } => Response::Reports(reports::list(state, merchant, at_ms)?),
             Self::Report { merchant, until_ms } => {

@@ -4,11 +4,13 @@
 
 use std::collections::BTreeMap;
 
+use super::charges::Charges;
 use super::error::Error;
 use super::index::CATEGORIES;
 use super::order::Line;
 use super::parameters::{REPORT_PERIOD, REPORT_PRICE};
 use super::rules::{MIN_GROUP, period_end};
+use crate::growth::{self, Heading};
 use crate::members::{Member, Role};
 use crate::modules::prelude::*;
 use crate::wmall::pay_income;
@@ -70,14 +72,15 @@ fn group_key(until_ms: u64, category: u64) -> u128 {
 }
 
 /// Adds the lines of an order that closes.
-pub(super) fn count(context: &mut Context<'_, '_>, buyer: &AccountId, lines: &[Line]) {
+pub(super) fn count(context: &mut Context<'_, '_>, buyer: &AccountId, lines: &[Line], charges: &Charges) {
     let length_ms = context.parameter(&REPORT_PERIOD).saturating_mul(1000);
     let until_ms = period_end(context.time.0, length_ms);
     let mut categories = BTreeMap::<u64, (u64, u64)>::new();
-    for line in lines.iter().filter(|line| line.kept() > 0) {
+    for (line, paid) in
+        lines.iter().zip(charges.shares(lines, Line::kept)).filter(|(line, _)| line.kept() > 0)
+    {
         let (units, sales) = categories.entry(line.category).or_default();
-        (*units, *sales) =
-            (units.saturating_add(line.kept().into()), sales.saturating_add(line.value(line.kept())));
+        (*units, *sales) = (units.saturating_add(line.kept().into()), sales.saturating_add(paid));
     }
     let mut has_group = false;
     for (category, (units, sales)) in categories {
@@ -112,6 +115,7 @@ pub(super) fn buy(context: &mut Context<'_, '_>, merchant: &Member, until_ms: u6
     let price = if context.get(&OWNED, &key).is_some() { 0 } else { context.parameter(&REPORT_PRICE) };
     ensure(price <= limit, Error::TermsChanged)?;
     context.put(&OWNED, &key, &());
+    growth::book(context, [(merchant.account, Heading::ReportsBought, price)])?;
     pay_income(context, &payer, None, price)
 }
 

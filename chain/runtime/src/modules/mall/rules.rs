@@ -10,6 +10,8 @@ pub const MAX_CODE: usize = 32;
 pub const MAX_TITLE: usize = 128;
 /// Maximum number of products in one action.
 pub const MAX_LISTINGS: usize = 64;
+/// Maximum number of variants in one change of the stock or of sale prices.
+pub const MAX_BATCH: usize = 256;
 /// Maximum number of variants of a product.
 pub const MAX_VARIANTS: usize = 32;
 /// Maximum number of attributes of a product.

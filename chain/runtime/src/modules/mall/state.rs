@@ -1,5 +1,6 @@
 //! Shops, products and stock as they are stored.
 
+use super::error::Error;
 use crate::modules::prelude::*;
 
 /// The shops, by merchant.
@@ -180,4 +181,12 @@ pub(super) struct Item {
 
 fn set_missing(context: &mut Context<'_, '_>, key: &(AccountId, String), units: u64) {
     if units == 0 { context.delete(&MISSING, key) } else { context.put(&MISSING, key, &units) }
+}
+
+/// Returns a variant that is for sale.
+pub(super) fn listed(context: &mut Context<'_, '_>, key: &(AccountId, String)) -> Outcome<Item> {
+    let item = context.get(&ITEMS, key).filter(|item| item.is_listed);
+    item.ok_or_else(|| {
+        context.reject(Error::NotForSale.into(), format!("the shop does not sell the SKU {:?}", key.1))
+    })
 }

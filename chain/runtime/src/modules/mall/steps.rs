@@ -6,7 +6,7 @@ use super::escrow::{Escrow, shift};
 use super::order::OrderState::{self, Accepted, Closed, Disputed, Placed, Received, Returning, Shipped};
 use super::parameters::{ARBITRATION, DELIVERY, REFUND, SHIP};
 use super::state::{SHOPS, Shop};
-use super::{catalogue, index, place, shops};
+use super::{catalogue, index, place, shops, trust};
 use crate::members::{self, Right, Role};
 use crate::modules::prelude::*;
 use crate::payments::MAX_MEMO;
@@ -84,6 +84,7 @@ impl Escrow<'_, '_, '_> {
         // A staff post does not disqualify an arbiter, because a merchant can give one to any account.
         let is_arbiter = order.entered_ms(Disputed).is_some()
             && ![Some(order.buyer), Some(order.merchant), order.referrer].contains(&Some(sender))
+            && self.handling.second_level.is_none_or(|(account, _)| account != sender)
             && members::active(context, &sender, Role::Arbiter).is_ok();
         // A simulation must not reveal the order's state to anyone else.
         if !(sender == order.buyer || is_arbiter || is_staff(Right::Till) || is_staff(Right::Finance)) {
@@ -149,7 +150,7 @@ impl Escrow<'_, '_, '_> {
     /// Refunds the pending return. The rest of the order waits for its return period to end.
     fn complete_return(&mut self) -> Outcome {
         self.refund_return()?;
-        if self.order.kept() == 0 {
+        if self.lines.iter().all(|line| line.kept() == 0) {
             return self.close(String::new());
         }
         self.receive();
@@ -161,6 +162,16 @@ impl Escrow<'_, '_, '_> {
         let rule = format!("a refund and a penalty are each at most the {} in escrow", in_point(&kept));
         require(self.context, refund.max(penalty) <= kept, &rule)?;
         shops::penalise(self.context, &self.order.merchant, penalty)?;
+        let disputed =
+            Some(self.charges.pending_refund(&self.lines)).filter(|units| *units > 0).unwrap_or(kept);
+        let loser = match refund {
+            _ if penalty > 0 || refund > disputed / 2 => Some((trust::OF_SHOPS, self.order.merchant)),
+            0 if disputed > 0 => Some((trust::OF_BUYERS, self.order.buyer)),
+            _ => None,
+        };
+        if let Some((table, loser)) = loser.filter(|_| self.context.protocol() >= 4) {
+            trust::count(self.context, &table, &loser, |conduct| &mut conduct.lost_disputes);
+        }
         self.refund(refund)
     }
 
@@ -191,7 +202,7 @@ pub(super) fn take(context: &mut Context<'_, '_>, order: u64, step: Step) -> Out
     let has_return = escrow.lines.iter().any(|line| line.returning > 0);
     match step {
         Step::Accept | Step::Ship { .. } if members::is_frozen(escrow.context, &escrow.order.buyer) => {
-            let reason = "the buyer is suspended; reject the order, or let it expire";
+            let reason = "the buyer is suspended; reject the order";
             return Err(escrow.context.reject(Fault::Suspended, reason).into());
         }
         Step::Accept => {
@@ -204,7 +215,7 @@ pub(super) fn take(context: &mut Context<'_, '_>, order: u64, step: Step) -> Out
             escrow.move_stock(
                 |line| line.quantity,
                 |stock, units| shift(&mut stock.reserved, &mut stock.sold, units),
-            );
+            )?;
             escrow.wait(Shipped, &DELIVERY, note);
         }
         Step::Receive => escrow.receive(),
@@ -224,14 +235,13 @@ pub(super) fn take(context: &mut Context<'_, '_>, order: u64, step: Step) -> Out
             if matches!(step, Step::RefundAll { .. }) || escrow.order.state == Disputed && !has_return {
                 escrow.lines.iter_mut().for_each(|line| line.returning = line.kept());
             }
-            let value =
-                escrow.lines.iter().map(|line| line.value(line.returning)).fold(0, u64::saturating_add);
+            let value = escrow.charges.pending_refund(&escrow.lines);
             members::spend(escrow.context, &escrow.order.merchant, value)?;
             if restock {
                 escrow.move_stock(
                     |line| line.returning,
                     |stock, units| shift(&mut stock.sold, &mut stock.available, units),
-                );
+                )?;
             }
             escrow.complete_return()?;
         }

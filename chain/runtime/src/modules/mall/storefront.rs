@@ -6,7 +6,10 @@ use std::collections::btree_map::Entry;
 
 use super::action::Target;
 use super::index::{BY_SIZE, CATEGORIES, Category};
+use super::inventory::Bin;
 use super::matching::{MAX_TEXT, SearchIndex, clauses, keywords};
+use super::policy::{POLICIES, Policy};
+use super::promotions::{EXTRAS, Extras, Pricing};
 use super::rules::PAGE_SIZE;
 use super::state::{ITEMS, Item, PRODUCTS, Product, Ratings, Stock};
 use super::words::category_term;
@@ -27,16 +30,16 @@ pub struct OfferedVariant {
     pub product: u32,
     /// What sets it apart. It may be empty.
     pub name: String,
-    /// The price of one unit, in units of POINT.
+    /// The price of one unit, in units of POINT. The queries `variants` and `catalogue` ignore a sale.
     #[serde(with = "Decimal")]
     pub price: u64,
     /// The most units that one buyer can order and keep.
     pub limit: Option<u32>,
     /// The product's return period.
     pub return_days: u16,
-    /// The units that can be ordered.
+    /// The units that can be ordered, with the delivery method that has the most. In a catalogue, the main stock's.
     pub available: u64,
-    /// All counts of the stock. Only the merchant's own catalogue has them.
+    /// All counts of the main stock. Only the merchant's own catalogue has them.
     pub stock: Option<Stock>,
 }
 
@@ -87,22 +90,24 @@ pub struct Results {
     pub next: Option<u64>,
 }
 
+/// Without a time, the variant has its list price.
 pub(super) fn variant(
     state: Reader<'_>,
     key: (AccountId, String),
+    policy: &Policy,
+    at_ms: Option<u64>,
     with_stock: bool,
 ) -> Result<Option<OfferedVariant>, StateError> {
-    let item = state.get(&ITEMS, &key)?.filter(|item| item.is_listed);
-    Ok(item.map(|Item { product, name, price, limit, return_days, stock, .. }| OfferedVariant {
-        sku: key.1,
-        product,
-        name,
-        price,
-        limit,
-        return_days,
-        available: stock.available,
-        stock: with_stock.then_some(stock),
-    }))
+    let Some(item) = state.get(&ITEMS, &key)?.filter(|item| item.is_listed) else { return Ok(None) };
+    let Extras { sale, is_service } = state.get(&EXTRAS, &key)?.unwrap_or_default();
+    let mut available = 0;
+    for location in if is_service { [""].into() } else { policy.outlets() } {
+        available = Bin { variant: &key, location }.get(&state, &item)?.available.max(available);
+    }
+    let Item { product, name, price: list_price, limit, return_days, stock, .. } = item;
+    let price = at_ms.map_or(list_price, |at_ms| Pricing { list_price, sale, is_service }.price_at(at_ms));
+    let stock = with_stock.then_some(stock);
+    Ok(Some(OfferedVariant { sku: key.1, product, name, price, limit, return_days, available, stock }))
 }
 
 /// Reads products, and checks each shop only once.
@@ -120,7 +125,11 @@ impl<'a> Shelf<'a> {
     pub(super) fn offer(&mut self, id: u32, with_stock: bool) -> Result<Option<Offer>, StateError> {
         let Some(product) = self.state.get(&PRODUCTS, &Position(id.into()))? else { return Ok(None) };
         let keys = product.skus.iter().map(|sku| (product.merchant, sku.clone()));
-        let variants = keys.filter_map(|key| variant(self.state, key, with_stock).transpose());
+        let policy =
+            self.state.get(&POLICIES, &product.merchant)?.filter(|_| !with_stock).unwrap_or_default();
+        let at_ms = (!with_stock).then_some(self.at_ms);
+        let variants =
+            keys.filter_map(|key| variant(self.state, key, &policy, at_ms, with_stock).transpose());
         let variants = variants.collect::<Result<Vec<_>, _>>()?;
         let is_trading = match self.is_trading.entry(product.merchant) {
             Entry::Occupied(known) => *known.get(),

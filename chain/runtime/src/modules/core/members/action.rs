@@ -38,6 +38,8 @@ pub enum Act {
     Sponsor { account: AccountId, units: u32 },
     /// A member ends its own membership. A merchant's deposit covers its points for the claim period.
     Leave,
+    /// The council lets a member sell reports on the shops that opt in, or ends that.
+    SetDataProvider { account: AccountId, is_admitted: bool },
 }
 
 impl Act {
@@ -83,6 +85,12 @@ impl Action for Act {
             Self::Sponsor { account, units } => {
                 say!("[Raise|Raised] the allowance of {account} to {units}", account, units)
             }
+            Self::SetDataProvider { account, is_admitted: true } => {
+                say!("[Admit|Admitted] {account} as a data provider", account)
+            }
+            Self::SetDataProvider { account, .. } => {
+                say!("[Remove|Removed] {account} from the data providers", account)
+            }
             Self::Leave => say!("[Leave|Left] the consortium"),
         }
     }
@@ -92,6 +100,7 @@ impl Action for Act {
         | Self::SetStatus { account, .. }
         | Self::Delegate { account, .. }
         | Self::Dismiss { account }
+        | Self::SetDataProvider { account, .. }
         | Self::Sponsor { account, .. }) = self
         else {
             return Vec::new();
@@ -103,13 +112,15 @@ impl Action for Act {
         let is_new = |role: &Role| matches!(role, Role::Holder | Role::Community);
         match self {
             Self::Sponsor { .. } | Self::Leave | Self::Delegate { right: Right::Rates, .. } => 4,
+            Self::SetDataProvider { .. } => 4,
             Self::Admit { roles, .. } if roles.iter().any(is_new) => 3,
             _ => 2,
         }
     }
 
     fn electorate(&self) -> Option<Electorate> {
-        matches!(self, Self::Admit { .. } | Self::SetStatus { .. }).then_some(Electorate::Seats)
+        matches!(self, Self::Admit { .. } | Self::SetStatus { .. } | Self::SetDataProvider { .. })
+            .then_some(Electorate::Seats)
     }
 
     fn is_protective(&self) -> bool {

@@ -19,7 +19,7 @@ pub(crate) use self::execute::{
 use self::query::Query;
 pub use self::query::{Offices, offices};
 use self::state::STAFF;
-pub(crate) use self::state::{LEFT_MS, ROSTER};
+pub(crate) use self::state::{DATA_PROVIDERS, LEFT_MS, ROSTER};
 pub use self::state::{MAX_MEMBER_NAME, MAX_STAFF, MEMBERS, Member, Right, Role, Staff, Status};
 use crate::modules::prelude::*;
 
@@ -42,7 +42,9 @@ impl Module for Members {
 
     fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
         match act {
-            Act::Admit { .. } | Act::SetStatus { .. } if context.sender != council() => {
+            Act::Admit { .. } | Act::SetStatus { .. } | Act::SetDataProvider { .. }
+                if context.sender != council() =>
+            {
                 Err(Code::NotCouncil.into())
             }
             Act::Admit { account, name, roles, deposit } => {
@@ -51,6 +53,15 @@ impl Module for Members {
             Act::SetStatus { account, status } => set_status(context, member(context, &account)?, status),
             Act::Delegate { account, right, daily_limit } => delegate(context, account, right, daily_limit),
             Act::Sponsor { account, units } => execute::sponsor(context, &account, units),
+            Act::SetDataProvider { account, is_admitted } => {
+                let at = Position(member(context, &account)?.id.into());
+                if is_admitted {
+                    context.put(&DATA_PROVIDERS, &at, &account)
+                } else {
+                    context.delete(&DATA_PROVIDERS, &at)
+                }
+                Ok(())
+            }
             Act::Leave => {
                 let member = member(context, &context.sender)?;
                 member.check_not_suspended()?;

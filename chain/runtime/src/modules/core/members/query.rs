@@ -20,6 +20,13 @@ pub(crate) enum Query {
     Offices(AccountId),
     /// What is left of an account's allowance, or null if it needs none.
     Allowance(AccountId),
+    /// Whether `key` is a key of `author`, who is `account` itself or on its staff, and neither is suspended.
+    Signs {
+        account: AccountId,
+        author: AccountId,
+        #[serde(with = "Hexadecimal")]
+        key: PublicKey,
+    },
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -31,6 +38,7 @@ pub(crate) enum Response {
     Staff(Vec<Staff>),
     Offices(Offices),
     Allowance(Option<u64>),
+    Signs(bool),
 }
 
 /// What an account does for others.
@@ -75,7 +83,7 @@ impl ModuleQuery for Query {
 
     fn audience(&self) -> Audience {
         match *self {
-            Self::Member(_) | Self::Members { .. } => Audience::Everyone,
+            Self::Member(_) | Self::Members { .. } | Self::Signs { .. } => Audience::Everyone,
             Self::Staff(account) | Self::Allowance(account) | Self::Offices(account) => {
                 Audience::Account(account)
             }
@@ -94,6 +102,18 @@ impl ModuleQuery for Query {
                 let is_needed = state.value(&RESTRICTED)? != 0 && state.get(&PERMITS, &account)?.is_none();
                 let left = if state.protocol()?.0 >= 4 { state.allowance(&account)? } else { 0 };
                 Response::Allowance(is_needed.then_some(left))
+            }
+            Self::Signs { account, author, key } => {
+                let has_key = state
+                    .account(&author)?
+                    .map_or(AccountId::of(&key) == author, |known| known.keys().0.contains(&key));
+                let post = state
+                    .get(&MEMBERS, &account)?
+                    .map(|member| state.get(&STAFF, &member.staff_position(&author)));
+                let is_staff = post.transpose()?.flatten().is_some_and(|staff| staff.account == author);
+                let frozen = state.get(&wmall_ledger::SUSPENDED, &())?.unwrap_or_default();
+                let is_frozen = frozen.contains(&account) || frozen.contains(&author);
+                Response::Signs(has_key && !is_frozen && (author == account || is_staff))
             }
             Self::Offices(account) => Response::Offices(offices(state, &account)?),
             Self::Staff(merchant) => Response::Staff(match state.get(&MEMBERS, &merchant)? {

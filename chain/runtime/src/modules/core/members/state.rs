@@ -12,6 +12,8 @@ pub const MEMBERS: Table<AccountId, Member> = Table::new(MEMBERS_MODULE, "member
 
 /// The members' accounts, by id.
 pub(crate) const ROSTER: Table<Position, AccountId> = Table::new(MEMBERS_MODULE, "roster");
+/// The accounts of the data providers, by member id. It is not a [`Role`], which clients of 0.2.0 could not decode.
+pub(crate) const DATA_PROVIDERS: Table<Position, AccountId> = Table::new(MEMBERS_MODULE, "data-providers");
 /// The time at which each revoked member left. Needs protocol 4.
 pub(crate) const LEFT_MS: Table<AccountId, u64> = Table::new(MEMBERS_MODULE, "left");
 /// The day of each sponsor's last grant, and its total on that day.

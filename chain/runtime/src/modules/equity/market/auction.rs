@@ -1,6 +1,8 @@
 //! Runs an auction: collects the orders and the buyback's bid, and settles the trades through the clearing account.
 
-use super::book::{MAX_SIDE, ORDERS, Order, PAIRS, Pair, Side, side_of};
+use std::collections::BTreeMap;
+
+use super::book::{Due, MAX_SIDE, ORDERS, Order, PAIRS, Pair, Side, side_of};
 use super::clearing::{Quote, clear};
 use super::treasury::{AUCTIONS, Auction, buyback_price};
 use crate::exchange::Price;
@@ -61,6 +63,7 @@ fn settle(
     let buyback = context.pot(BUYBACK);
     pay(context, &buyback, &clearing, point, price.cost(bought_back).ok_or(Code::Overflow)?)?;
     let mut payments = Vec::new();
+    let mut brokerage = BTreeMap::<AccountId, u64>::new();
     for (order, units) in trades {
         let is_bid = order.terms.side == Side::Buy;
         let value = if is_bid { price.cost(units) } else { price.proceeds(units) }.ok_or(Code::Overflow)?;
@@ -72,8 +75,16 @@ fn settle(
             (order.owner, point, value.saturating_sub(commission))
         });
         payments.extend(order.terms.commission.map(|terms| (terms.broker, point, commission)));
+        if let Some(terms) = order.terms.commission {
+            let sum = brokerage.entry(terms.broker).or_default();
+            *sum = sum.saturating_add(commission);
+        }
     }
     payments.into_iter().try_for_each(|(to, asset, units)| pay(context, &clearing, &to, asset, units))?;
+    // A full auction leaves too little work to write the statements itself.
+    if context.protocol() >= 4 && !brokerage.is_empty() {
+        context.schedule(context.time, encode(&Due::Brokerage(brokerage.into_iter().collect())));
+    }
     if bought_back > 0 {
         context.burn(&clearing, asset, bought_back)?;
     }

@@ -103,6 +103,8 @@ pub struct Pair {
 pub(crate) enum Due {
     Auction(AssetId),
     Expire(u128),
+    /// Adds an auction's commissions to their brokers' statements.
+    Brokerage(Vec<(AccountId, u64)>),
 }
 
 fn place_of(asset: AssetId, side: Side, id: u64) -> Position {

@@ -21,8 +21,10 @@ use self::error::Error;
 use self::execute::swap;
 use self::query::Query;
 pub use self::query::{Book, Level, TreasuryQuote};
+pub(crate) use self::treasury::reference;
 pub use self::treasury::{AUCTIONS, Auction, OFFER, Offer};
 use crate::exchange::PRICES;
+use crate::growth::{self, Heading};
 use crate::modules::prelude::*;
 use crate::payments::once;
 use crate::wmall::{Request, listed};
@@ -77,6 +79,10 @@ impl Module for Market {
         match due {
             Due::Auction(asset) => auction::run(context, asset),
             Due::Expire(at) => book::withdraw_at(context, at),
+            Due::Brokerage(all) => growth::book(
+                context,
+                all.into_iter().map(|(broker, units)| (broker, Heading::Brokerage, units)),
+            ),
         }
     }
 

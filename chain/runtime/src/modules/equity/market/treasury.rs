@@ -71,7 +71,7 @@ pub(super) fn count(context: &mut Context<'_, '_>, auction: &Auction) {
 
 /// Returns the mean price of WMALL over the last day, weighted by volume, if the volume is large enough. From protocol 4
 /// on, it stands for the recent auctions.
-pub(super) fn reference(state: &impl Source, now_ms: u64) -> Read<Option<Auction>> {
+pub(crate) fn reference(state: &impl Source, now_ms: u64) -> Read<Option<Auction>> {
     let hours =
         state.entry(&HOURS, &())?.unwrap_or_default().split_off(&(now_ms.saturating_sub(DAY_MS) / HOUR_MS));
     let units = hours.values().map(|(_, units)| *units).fold(0, u64::saturating_add);

@@ -15,6 +15,7 @@ pub use self::action::Act;
 use self::action::Due;
 use self::error::Error;
 use self::execute::{begin, claim, close, count_fees, join};
+pub(crate) use self::parameters::MAX_REBATE;
 use self::query::Query;
 pub use self::query::{Overview, is_unattested};
 pub use self::state::{BUDGET, Budget, EARNINGS, Earnings, OPEN_PERIOD, PERIODS, Period};

@@ -8,7 +8,7 @@ errors! {
         "the chain has no bridge to an EVM chain, or its first committee has not confirmed it",
         "`wmall evm status` shows the state; docs/guides/evm.md has the steps";
     Paused = 2501, "evm_paused",
-        "the bridge is paused",
+        "the bridge is paused or halted",
         "wait until `wmall evm status` shows it as open";
     NotSigner = 2502, "not_evm_signer",
         "the account is not on the bridge's committee",

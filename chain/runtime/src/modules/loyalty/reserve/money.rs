@@ -185,6 +185,7 @@ pub(super) fn decide(context: &mut Context<'_, '_>, id: u64, is_paid: bool) -> O
     let issuer = context.pot(ISSUER);
     context.capture(id, add(units, fee)?)?;
     context.burn(&issuer, point(context)?, units)?;
+    crate::growth::count_fee(context, context.sender, Some(withdrawal.holder), fee)?;
     pay_income(context, &issuer, None, fee)
 }
 

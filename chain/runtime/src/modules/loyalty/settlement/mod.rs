@@ -23,6 +23,7 @@ use self::periods::{Due, Event, load, save, transfer};
 use self::query::Query;
 pub use self::query::overdue;
 pub(crate) use self::sales::Sale;
+pub(crate) use self::state::RECENT_SHORTFALLS;
 use self::state::SHORTFALLS;
 pub use self::state::{
     DEPOSITS, Deposit, Line, LineKind, Period, Ruling, STATEMENTS, Statement, Volume, deposits_account,

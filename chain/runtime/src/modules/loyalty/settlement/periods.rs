@@ -3,8 +3,8 @@
 use super::error::Error;
 use super::parameters::{DISPUTE, GRACE, MIN_DEPOSIT, PERIOD};
 use super::state::{
-    DEPOSITS, DISPUTES, Deposit, LineKind, POT, Period, SHORTFALLS, STATEMENTS, Statement, Volume,
-    statement_position,
+    DEPOSITS, DISPUTES, Deposit, LineKind, POT, Period, RECENT_SHORTFALLS, SHORTFALLS, STATEMENTS, Statement,
+    Volume, statement_position,
 };
 use super::{liability, sales};
 use crate::members::{Member, Status};
@@ -131,6 +131,14 @@ pub(super) fn close(context: &mut Context<'_, '_>, merchant: &Member) -> Outcome
     deposit.required = mean.max(floor).max(liability::close(context, merchant, period.number)?);
     deposit.withheld = deposit.withheld.saturating_add(period.proceeds());
     let is_short = period.closing < deposit.required;
+    if context.protocol() >= 4 {
+        let earlier = context.get(&RECENT_SHORTFALLS, &merchant.id).unwrap_or_default();
+        context.put(
+            &RECENT_SHORTFALLS,
+            &merchant.id,
+            &[is_short].into_iter().chain(earlier).take(12).collect(),
+        );
+    }
     if is_short {
         let by = *deposit.cover_by_ms.get_or_insert(after(context, &GRACE));
         context.put(&SHORTFALLS, &Position(merchant.id.into()), &(merchant.name.clone(), by));
@@ -173,6 +181,7 @@ pub(super) fn pay(context: &mut Context<'_, '_>, merchant: &Member, mut statemen
     let refund = statement.ruling.as_ref().map_or(0, |ruling| ruling.refund);
     let fee = period.total(LineKind::Fee).checked_sub(refund).ok_or(Code::OutOfBounds)?;
     pay_income(context, &pot, Some(merchant.account), fee)?;
+    crate::growth::count_fee(context, merchant.account, None, fee)?;
     deposit.open.book(LineKind::Refund, refund)?;
     deposit.withheld = deposit.withheld.saturating_sub(period.proceeds());
     let is_frozen = context.protocol() >= 4 && merchant.status == Status::Suspended;

@@ -11,6 +11,9 @@ pub const STATEMENTS: Table<Position, Statement> = Table::new(SETTLEMENT_MODULE,
 pub(super) const DISPUTES: Table<Position, ()> = Table::new(SETTLEMENT_MODULE, "disputes");
 /// The name of each merchant with a shortfall, and the time by which it must be covered, by member id.
 pub(super) const SHORTFALLS: Table<Position, (String, u64)> = Table::new(SETTLEMENT_MODULE, "shortfalls");
+/// Whether each of a member's last twelve periods closed with a shortfall, newest first. Needs protocol 4.
+pub(crate) const RECENT_SHORTFALLS: Table<u32, Vec<bool>> =
+    Table::new(SETTLEMENT_MODULE, "recent-shortfalls");
 /// The account that has all deposits, and the fees of unpaid statements.
 pub(super) const POT: &str = "deposits";
 

@@ -3,7 +3,7 @@
 use wmall_proofs::credential::{REQUEST_BYTES, SIGNATURE_BYTES, is_issuer_key};
 
 use super::error::Error;
-use super::state::{HOLDERS, Holder, ISSUERS, Issuer, WeeklyCertificate, holder_position, week_of};
+use super::state::{HOLDERS, Holder, ISSUERS, Issuer, PLAIN, WeeklyCertificate, holder_position, week_of};
 use crate::modules::prelude::*;
 
 pub(super) const MAX_TEXT: usize = 64;
@@ -76,16 +76,24 @@ pub(super) fn certify(context: &mut Context<'_, '_>, certificates: Vec<WeeklyCer
             (now..=now.saturating_add(1)).contains(&new.week),
             "a credential is for this week or the next",
         )?;
+        let is_plain = new.signature.is_empty() && context.protocol() >= 4;
         let fits = new.values.len() == issuer.attributes.len()
             && new.values.iter().all(|value| is_text(value, MAX_TEXT));
         require(
             context,
-            fits && new.signature.len() == SIGNATURE_BYTES,
+            fits && (is_plain || new.signature.len() == SIGNATURE_BYTES),
             "each attribute needs a value of 1 to 64 bytes",
         )?;
+        let is_kept = |old: &WeeklyCertificate| old.week >= now && old.week != new.week;
+        if is_plain {
+            let key = (context.sender, issuer.key.clone(), new.holder);
+            let kept = context.get(&PLAIN, &key).unwrap_or_default().into_iter().filter(is_kept);
+            context.put(&PLAIN, &key, &kept.chain([new.clone()]).collect());
+            continue;
+        }
         let at = holder_position(&context.sender, &new.holder);
         let mut holder = context.get(&HOLDERS, &at).ok_or(Error::NotApplied)?;
-        holder.certificates.retain(|old| old.week >= now && old.week != new.week);
+        holder.certificates.retain(is_kept);
         holder.certificates.push(new);
         context.put(&HOLDERS, &at, &holder);
     }

@@ -14,6 +14,7 @@ pub use self::action::Act;
 use self::action::{Event, NAME};
 use self::error::Error;
 pub use self::purposes::Enrol;
+pub(crate) use self::purposes::{is_certified, pseudonym};
 use self::query::Query;
 pub use self::state::{
     Allowance, HOLDERS, Holder, ISSUERS, Issuer, PURPOSES, Purpose, PurposeId, PurposeTerms,

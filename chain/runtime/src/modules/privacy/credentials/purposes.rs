@@ -3,7 +3,8 @@
 use super::error::Error;
 use super::issuing::{MAX_TEXT, are_names};
 use super::state::{
-    Enrolment, ISSUERS, PSEUDONYMS, PURPOSES, Purpose, PurposeId, PurposeTerms, SESSIONS, week_of,
+    Enrolment, HOLDERS, ISSUERS, PLAIN, PSEUDONYMS, PURPOSES, Purpose, PurposeId, PurposeTerms, SESSIONS,
+    holder_position, week_of,
 };
 use crate::assets::MAX_AHEAD_MS;
 use crate::modules::prelude::*;
@@ -151,6 +152,32 @@ fn session(context: &Context<'_, '_>, id: &PurposeId) -> Outcome<(Vec<u8>, Enrol
         pseudonym,
         enrolment.filter(|enrolment| enrolment.week == week_of(context.time.0)).ok_or(Error::NotEnrolled)?,
     ))
+}
+
+/// Returns the sender's pseudonym in an open purpose, if it has enrolled this week.
+pub(crate) fn pseudonym(context: &Context<'_, '_>, id: &PurposeId) -> Option<Vec<u8>> {
+    open_purpose(context, id).and_then(|_| session(context, id)).ok().map(|(pseudonym, _)| pseudonym)
+}
+
+/// Whether the sender's own account has a certificate for this week that meets the terms of an open purpose.
+pub(crate) fn is_certified(context: &Context<'_, '_>, id: &PurposeId) -> bool {
+    let Ok(Purpose { terms, .. }) = open_purpose(context, id) else { return false };
+    let signed = context
+        .get(&HOLDERS, &holder_position(&terms.issuer, &context.sender))
+        .map(|holder| holder.certificates);
+    let Some(issuer) = context.get(&ISSUERS, &terms.issuer).filter(|issuer| !issuer.key.is_empty()) else {
+        return false;
+    };
+    let plain = context.get(&PLAIN, &(terms.issuer, issuer.key, context.sender));
+    // A plain certificate comes first, so that it can correct a signed one.
+    let current = plain.into_iter().chain(signed).flatten().find(|one| one.week == week_of(context.time.0));
+    current.is_some_and(|one| {
+        terms
+            .requires
+            .iter()
+            .zip(&one.values)
+            .all(|(required, value)| required.iter().all(|text| text == value))
+    })
 }
 
 /// Pays the purpose's owner, and returns the payer's pseudonym.

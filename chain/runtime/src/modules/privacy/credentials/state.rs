@@ -8,6 +8,10 @@ use crate::modules::prelude::*;
 pub const ISSUERS: Table<AccountId, Issuer> = Table::new(CREDENTIALS_MODULE, "issuers");
 /// The accounts that have applied to an issuer, at [`holder_position`].
 pub const HOLDERS: Table<Position, Holder> = Table::new(CREDENTIALS_MODULE, "holders");
+/// The certificates without a signature, by issuer, its key and holder, so that a new key voids them.
+/// Needs protocol 4.
+pub(super) const PLAIN: Table<(AccountId, Vec<u8>, AccountId), Vec<WeeklyCertificate>> =
+    Table::new(CREDENTIALS_MODULE, "plain");
 /// The purposes.
 pub const PURPOSES: Table<PurposeId, Purpose> = Table::new(CREDENTIALS_MODULE, "purposes");
 /// The pseudonym that an account has enrolled for a purpose.
@@ -68,7 +72,8 @@ pub struct WeeklyCertificate {
     pub week: u64,
     /// A value for each attribute of the issuer.
     pub values: Vec<String>,
-    /// The issuer's signature. It is useless without the holder's secret.
+    /// The issuer's signature. It is useless without the holder's secret. From protocol 4 on it can be empty: such a
+    /// certificate needs no application, and verifies only the holder's own account.
     #[serde(with = "Base64")]
     pub signature: Vec<u8>,
 }

@@ -2,6 +2,7 @@
 
 mod model;
 mod orders;
+mod selling;
 mod storefront;
 
 use super::*;

@@ -50,7 +50,7 @@ impl Chain {
     }
 
     #[track_caller]
-    fn fails(&mut self, who: u8, body: Body, name: &str) {
+    pub(super) fn fails(&mut self, who: u8, body: Body, name: &str) {
         assert_eq!(self.outcome(who, who, body), name);
     }
 

@@ -252,7 +252,10 @@ fn late_step_is_rejected_before_the_expiry_runs() {
 /// Every line has the longest texts, a limit and its own category, which makes each step as costly as it can be.
 #[test]
 fn the_longest_order_fits_a_transaction_and_reaches_every_default_outcome() {
-    let mut chain = Chain::with_shops();
+    run_the_longest_order(Chain::with_shops(), |_, _| {});
+}
+
+pub(super) fn run_the_longest_order(mut chain: Chain, prepare: fn(&mut Chain, &[String])) {
     let skus = Vec::from_iter((0..mall::MAX_LINES).map(|number| format!("{number:032}")));
     let costly = |sku: &String| {
         let mut listing = product(sku, 1, 9);
@@ -264,6 +267,7 @@ fn the_longest_order_fits_a_transaction_and_reaches_every_default_outcome() {
         skus.chunks(mall::MAX_LISTINGS).map(|some| list(TEA, some.iter().map(costly).collect())),
     );
     listings.into_iter().for_each(|body| chain.ok(TEA, body));
+    skus.chunks(mall::MAX_BATCH).for_each(|some| prepare(&mut chain, some));
     let lines = |quantity| Vec::from_iter(skus.iter().map(|sku| (sku.as_str(), quantity)));
     let longest =
         order(Purchase { reference: "r".repeat(128), referrer: Some(account(BOB)), ..purchase(&lines(3)) });

@@ -1,0 +1,81 @@
+//! Actions of the growth module, and their descriptions.
+
+use super::state::{Campaign, Pool};
+use crate::exchange::PRICE_DECIMALS;
+use crate::modules::prelude::*;
+use crate::wmall::in_wmall;
+
+/// An action of the growth module.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(rename = "GrowthAction")]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "the variants' descriptions cover their fields")]
+pub enum Act {
+    /// The council starts a campaign, in place of the last one.
+    Start(Campaign),
+    /// The beneficiary of an allocation pays units of WMALL into its pool. The reference is optional.
+    Fund {
+        pool: Pool,
+        #[serde(with = "Decimal")]
+        units: u64,
+        reference: String,
+    },
+    /// The beneficiary takes back what exceeds the rest of the budget.
+    Reclaim { pool: Pool },
+    /// Binds the sender to the account that invited it, for good.
+    Accept { referrer: AccountId },
+    /// Pays the sender's rewards.
+    Claim,
+}
+
+impl Act {
+    /// Encodes the action as a transaction body.
+    pub fn body(&self) -> Body {
+        body(GROWTH_MODULE, self)
+    }
+}
+
+impl Action for Act {
+    fn describe(&self, _: Option<&Receipt>) -> Description {
+        match self {
+            Self::Start(Campaign { community, marketing, rate_bps, half_life_ms, price }) => say!(
+                "[Start|Started] rewards of {community} for activity and {marketing} for invitations",
+                community = in_wmall(community),
+                marketing = in_wmall(marketing)
+            )
+            .note("first_rate", Part::Share(*rate_bps))
+            .note(
+                "half_life",
+                match half_life_ms % DAY_MS {
+                    0 => message!("{days} days", days = half_life_ms / DAY_MS),
+                    _ => message!("{seconds} seconds", seconds = half_life_ms / 1000),
+                },
+            )
+            .note("price", Part::Quantity { units: *price, decimals: PRICE_DECIMALS, unit: "POINT".into() }),
+            Self::Fund { pool, units, reference } => say!(
+                "[Pay|Paid] {amount} into the {pool} rewards",
+                amount = in_wmall(units),
+                pool = Part::term(pool)
+            )
+            .reference(reference),
+            Self::Reclaim { pool } => {
+                say!("[Take|Took] back the excess of the {pool} rewards", pool = Part::term(pool))
+            }
+            Self::Accept { referrer } => say!("[Accept|Accepted] the invitation of {referrer}", referrer),
+            Self::Claim => say!("[Claim|Claimed] rewards in WMALL"),
+        }
+    }
+
+    fn outgoing(&self, _: AssetId) -> u64 {
+        if let Self::Fund { units, .. } = self { *units } else { 0 }
+    }
+
+    fn electorate(&self) -> Option<Electorate> {
+        matches!(self, Self::Start(_)).then_some(Electorate::Weight)
+    }
+
+    fn is_exit(&self) -> bool {
+        matches!(self, Self::Claim | Self::Reclaim { .. })
+    }
+}

@@ -1,0 +1,83 @@
+//! The growth module: invitations, rewards in WMALL for activity that pays fees, and the statements of those who earn or
+//! advertise. docs/design/wmall.md describes the rules.
+
+mod action;
+mod error;
+mod execute;
+mod query;
+mod request;
+mod state;
+mod statements;
+
+pub use self::action::Act;
+use self::error::Error;
+use self::execute::POT;
+pub use self::query::{Contributor, GrowthOverview, Query};
+use self::request::Request;
+pub(crate) use self::request::{book, count_fee};
+pub(crate) use self::state::REFERRERS;
+pub use self::state::{Campaign, Fund, Pool};
+use self::state::{FUNDS, UNCLAIMED};
+use self::statements::Books;
+pub use self::statements::{Heading, MonthlyLine, MonthlyStatement};
+use crate::modules::prelude::*;
+use crate::payments::once;
+use crate::wmall::WMALL;
+
+pub(crate) struct Growth;
+
+impl Module for Growth {
+    const NUMBER: u16 = GROWTH_MODULE;
+    const NAME: &'static str = "growth";
+    const SINCE: u16 = 4;
+    const HAS_DECISIONS: bool = true;
+    const ERRORS: &'static [ResultCode] = Error::ALL;
+
+    type Act = Act;
+    type Due = NoDue;
+    type Event = ();
+    type Query = Query;
+    type Section = NoSection;
+
+    fn run(act: Act, context: &mut Context<'_, '_>) -> Outcome {
+        match act {
+            Act::Start(campaign) => execute::start(context, campaign),
+            Act::Fund { pool, units, ref reference } => {
+                once(context, reference, &act.body(), |context| execute::fund(context, pool, units))
+            }
+            Act::Reclaim { pool } => execute::reclaim(context, pool),
+            Act::Accept { referrer } => execute::accept(context, referrer),
+            Act::Claim => execute::claim(context),
+        }
+    }
+
+    fn serve(caller: u16, request: &[u8], context: &mut Context<'_, '_>) -> Outcome {
+        match (caller, decoded(request)?) {
+            (MALL_MODULE | MARKET_MODULE, Request::Book(all)) => {
+                for (account, heading, units) in all {
+                    Books::update(context, &account, |books| books.add(heading, units));
+                }
+                Ok(())
+            }
+            (
+                EXCHANGE_MODULE | RESERVE_MODULE | SETTLEMENT_MODULE | MALL_MODULE | BILLS_MODULE,
+                Request::Fee { seller, customer, units },
+            ) => execute::reward(context, seller, customer, units),
+            _ => Err(Fault::Forbidden.into()),
+        }
+    }
+
+    fn broken_invariant(state: Reader<'_>) -> Read<Option<String>> {
+        let Some(asset) = state.get(&WMALL, &())? else { return Ok(None) };
+        let mut owed = state.get(&UNCLAIMED, &())?.unwrap_or(0);
+        for pool in [Pool::Community, Pool::Marketing] {
+            let fund = state.get(&FUNDS, &pool)?.unwrap_or_default();
+            if fund.spent > fund.budget {
+                return Ok(Some("the growth rewards exceed their budget".into()));
+            }
+            owed = owed.saturating_add(fund.balance);
+        }
+        let is_covered = balance(state, &pot(GROWTH_MODULE, POT), asset)? >= owed.into();
+        Ok((!is_covered).then(|| "the growth rewards are not covered".into()))
+    }
+}

@@ -1,0 +1,98 @@
+//! Queries of the growth module.
+
+use super::execute::price;
+use super::state::{CAMPAIGN, Campaign, FUNDS, Fund, Pool, REFERRERS};
+use super::statements::{BOOKS, MonthlyStatement};
+use crate::modules::prelude::*;
+
+/// The campaign and its funds, whose figures move in steps of 1% of their budgets.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct GrowthOverview {
+    /// Null until one has been voted.
+    pub campaign: Option<Campaign>,
+    /// The current rate, in basis points of what the treasury keeps of a fee.
+    pub rate_bps: u16,
+    /// The price at which WMALL is valued now, in 0.00000001 POINT.
+    #[serde(with = "Decimal")]
+    pub price: u64,
+    /// The fund for activity.
+    pub community: Fund,
+    /// The fund for invitations.
+    pub marketing: Fund,
+}
+
+/// An account's invitations, rewards and statements.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct Contributor {
+    /// The account whose invitation it has accepted.
+    pub referrer: Option<AccountId>,
+    /// Number of accounts that have accepted its own.
+    pub invited: u64,
+    /// The units of WMALL that it can claim.
+    #[serde(with = "Decimal")]
+    pub claimable: u64,
+    /// At least its last 24 months with movements, newest first.
+    pub statements: Vec<MonthlyStatement>,
+}
+
+/// A query of the growth module.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+#[schemars(rename = "GrowthQuery")]
+#[non_exhaustive]
+pub enum Query {
+    /// The campaign and its funds.
+    Overview {
+        /// The current time.
+        at_ms: u64,
+    },
+    /// An account's invitations, rewards and statements.
+    Account(AccountId),
+}
+
+#[derive(Serialize, JsonSchema)]
+#[serde(untagged)]
+#[schemars(rename = "GrowthResponse")]
+pub(crate) enum Response {
+    Overview(GrowthOverview),
+    Account(Contributor),
+}
+
+impl ModuleQuery for Query {
+    type Response = Response;
+
+    fn audience(&self) -> Audience {
+        match *self {
+            Self::Overview { .. } => Audience::Everyone,
+            Self::Account(account) => Audience::Account(account),
+        }
+    }
+
+    fn run(self, state: Reader<'_>) -> Read<Response> {
+        Ok(match self {
+            Self::Overview { at_ms } => {
+                let last = state.get(&CAMPAIGN, &())?;
+                Response::Overview(GrowthOverview {
+                    campaign: last.map(|(campaign, _)| campaign),
+                    rate_bps: last.map_or(0, |(campaign, since_ms)| {
+                        campaign.rate_after(at_ms.saturating_sub(since_ms))
+                    }),
+                    price: last.map_or(Ok(0), |(campaign, _)| price(&state, &campaign, at_ms))?,
+                    community: state.get(&FUNDS, &Pool::Community)?.unwrap_or_default().coarse(),
+                    marketing: state.get(&FUNDS, &Pool::Marketing)?.unwrap_or_default().coarse(),
+                })
+            }
+            Self::Account(account) => {
+                let books = state.get(&BOOKS, &account)?.unwrap_or_default();
+                Response::Account(Contributor {
+                    referrer: state.get(&REFERRERS, &account)?,
+                    invited: books.invited,
+                    claimable: books.claimable,
+                    statements: books.statements(state, account)?,
+                })
+            }
+        })
+    }
+}

@@ -1,0 +1,37 @@
+//! What other modules tell the growth module.
+
+use super::state::CAMPAIGN;
+use super::statements::Heading;
+use crate::modules::prelude::*;
+
+#[derive(Encode, Decode)]
+pub(super) enum Request {
+    Book(Vec<(AccountId, Heading, u64)>),
+    Fee { seller: AccountId, customer: Option<AccountId>, units: u64 },
+}
+
+/// Adds movements to their accounts' statements.
+pub(crate) fn book(
+    context: &mut Context<'_, '_>,
+    all: impl IntoIterator<Item = (AccountId, Heading, u64)>,
+) -> Outcome {
+    let all = Vec::from_iter(all.into_iter().filter(|(.., units)| *units > 0));
+    if context.protocol() < 4 || all.is_empty() {
+        Ok(())
+    } else {
+        call(context, GROWTH_MODULE, &Request::Book(all))
+    }
+}
+
+/// Rewards the parties to a sale or a service that has paid these units of POINT as income.
+pub(crate) fn count_fee(
+    context: &mut Context<'_, '_>,
+    seller: AccountId,
+    customer: Option<AccountId>,
+    units: u64,
+) -> Outcome {
+    if context.protocol() < 4 || units == 0 || context.get(&CAMPAIGN, &()).is_none() {
+        return Ok(());
+    }
+    call(context, GROWTH_MODULE, &Request::Fee { seller, customer, units })
+}

@@ -1,0 +1,122 @@
+//! Each account's monthly statements: its commissions, rewards, advertising and reports.
+
+use crate::modules::prelude::*;
+use crate::point::in_point;
+use crate::wmall::in_wmall;
+
+pub(super) const BOOKS: Table<AccountId, Books> = Table::new(GROWTH_MODULE, "books");
+/// The earlier statements, by account and by their number modulo [`KEPT`].
+const EARLIER: Table<(AccountId, u32), MonthlyStatement> = Table::new(GROWTH_MODULE, "statements");
+const KEPT: u32 = 24;
+
+/// What a line of a statement sums.
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "snake_case")]
+#[schemars(rename = "StatementHeading")]
+#[non_exhaustive]
+pub enum Heading {
+    /// POINT earned as a referrer of closed orders.
+    Commissions,
+    /// POINT earned as a broker in the market.
+    Brokerage,
+    /// POINT earned as a data provider, after the platform's fee.
+    ReportsSold,
+    /// POINT paid for reports.
+    ReportsBought,
+    /// WMALL bid for advertising.
+    BidsPlaced,
+    /// WMALL of those bids that came back.
+    BidsReturned,
+    /// WMALL of those bids that went to the treasury.
+    AdvertisingPaid,
+    /// WMALL earned as a seller, a customer or a community.
+    ActivityRewards,
+    /// WMALL earned for invited customers.
+    InvitationRewards,
+    /// WMALL of those rewards that was paid out.
+    RewardsClaimed,
+}
+
+/// The sum of a month's movements of one kind.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct MonthlyLine {
+    /// The kind, which also gives the asset.
+    pub heading: Heading,
+    /// Number of movements.
+    pub count: u64,
+    /// Their sum.
+    #[serde(with = "Decimal")]
+    pub units: u64,
+}
+
+impl MonthlyLine {
+    /// Returns the sum with its asset.
+    pub fn amount(&self) -> Part {
+        if self.heading <= Heading::ReportsBought { in_point(&self.units) } else { in_wmall(&self.units) }
+    }
+}
+
+/// An account's movements in a calendar month, in UTC.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct MonthlyStatement {
+    /// Such as `2026-01`.
+    pub month: String,
+    /// One line per kind.
+    pub lines: Vec<MonthlyLine>,
+}
+
+#[derive(Default, Encode, Decode)]
+pub(super) struct Books {
+    pub(super) claimable: u64,
+    pub(super) invited: u64,
+    /// Number of earlier statements.
+    closed: u32,
+    latest: MonthlyStatement,
+}
+
+impl Books {
+    /// Applies `change` to an account's books, whose latest statement is then that of the current month.
+    pub(super) fn update<T>(
+        context: &mut Context<'_, '_>,
+        account: &AccountId,
+        change: impl FnOnce(&mut Self) -> T,
+    ) -> T {
+        let now = time::UtcDateTime::from_unix_timestamp((context.time.0 / 1000) as i64);
+        let month = now.map(|now| format!("{}-{:02}", now.year(), u8::from(now.month()))).unwrap_or_default();
+        let mut books = context.get(&BOOKS, account).unwrap_or_default();
+        if books.latest.month != month && !books.latest.lines.is_empty() {
+            context.put(&EARLIER, &(*account, books.closed % KEPT), &std::mem::take(&mut books.latest));
+            books.closed = books.closed.saturating_add(1);
+        }
+        books.latest.month = month;
+        let result = change(&mut books);
+        context.put(&BOOKS, account, &books);
+        result
+    }
+
+    pub(super) fn add(&mut self, heading: Heading, units: u64) {
+        let lines = &mut self.latest.lines;
+        match lines.iter_mut().find(|line| line.heading == heading) {
+            Some(line) => {
+                line.count = line.count.saturating_add(1);
+                line.units = line.units.saturating_add(units);
+            }
+            None => lines.push(MonthlyLine { heading, count: 1, units }),
+        }
+        lines.sort_by_key(|line| line.heading);
+    }
+
+    /// Returns the statements, newest first.
+    pub(super) fn statements(self, state: Reader<'_>, account: AccountId) -> Read<Vec<MonthlyStatement>> {
+        let mut all = vec![self.latest];
+        for number in (self.closed.saturating_sub(KEPT)..self.closed).rev() {
+            all.extend(state.get(&EARLIER, &(account, number % KEPT))?);
+        }
+        all.retain(|statement| !statement.lines.is_empty());
+        Ok(all)
+    }
+}

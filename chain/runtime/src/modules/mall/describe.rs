@@ -1,0 +1,299 @@
+//! What can be said about the mall's actions without the state.
+
+use super::action::{Act, Conversion, Movement, Purchase, Step, StockChange, Target, Units};
+use super::policy::{DeliveryMethod, Policy, Verification};
+use super::promotions::{Coupon, Markdown, SalePrice};
+use crate::modules::prelude::*;
+use crate::point::in_point;
+use crate::wmall::in_wmall;
+
+fn first_few(items: impl ExactSizeIterator<Item: Into<Part>>) -> Part {
+    const SHOWN: usize = 5;
+    let count = items.len().saturating_sub(SHOWN);
+    let rest = (count > 0).then(|| message!("and {count} more", count).into());
+    Part::List(items.take(SHOWN).map(Into::into).chain(rest).collect())
+}
+
+fn goods(lines: &[Units]) -> Part {
+    first_few(lines.iter().map(|Units { sku, quantity }| message!("{quantity} × {sku}", quantity, sku)))
+}
+
+fn describe_step(order: u64, step: &Step) -> Description {
+    match step {
+        Step::Accept => say!("[Accept|Accepted] order {order}", order),
+        Step::Reject { .. } => say!("[Reject|Rejected] order {order}", order),
+        Step::Cancel => say!("[Cancel|Cancelled] order {order}", order),
+        Step::Ship { .. } => say!("[Ship|Shipped] order {order}", order),
+        Step::Receive => say!("[Confirm|Confirmed] the receipt of order {order}", order),
+        Step::Return { lines, .. } if lines.is_empty() => {
+            say!("[Return|Returned] all goods of order {order}", order)
+        }
+        Step::Return { lines, .. } => {
+            say!("[Return|Returned] {goods} of order {order}", goods = goods(lines), order)
+        }
+        Step::Refund { .. } => {
+            say!("[Refund|Refunded] the returned or disputed goods of order {order}", order)
+        }
+        Step::Dispute { .. } => say!("[Dispute|Disputed] order {order}", order),
+        Step::Rule { refund, penalty, .. } => say!(
+            "[Close|Closed] order {order} with a refund of {refund} and a penalty of {penalty}",
+            order,
+            refund = in_point(refund),
+            penalty = in_point(penalty)
+        ),
+        Step::Close => say!("[Release|Released] the payment of order {order}", order),
+        Step::Rate { sku, stars } => {
+            say!("[Give|Gave] {stars} of 5 stars to {sku} of order {order}", stars, sku, order)
+        }
+        Step::RefundAll { .. } => say!("[Refund|Refunded] all of order {order}", order),
+        Step::WithdrawReturn => say!("[Withdraw|Withdrew] the return of order {order}", order),
+    }
+}
+
+fn describe_purchase(purchase: &Purchase) -> Description {
+    let convert = |Conversion { merchant, units, limit }: &Conversion| {
+        let amount = points_of(merchant, units);
+        message!("converting {amount} to at least {limit}", amount, limit = in_point(limit)).into()
+    };
+    let price = [in_point(&purchase.max_total)].into_iter().chain(purchase.convert.iter().map(convert));
+    say!(
+        "[Order|Ordered] {goods} from {shop} for at most {price}",
+        goods = goods(&purchase.lines),
+        shop = purchase.merchant,
+        price = Part::list(price)
+    )
+    .reference(&purchase.reference)
+}
+
+fn place(location: &String) -> Part {
+    if location.is_empty() { message!("the main stock").into() } else { location.into() }
+}
+
+fn describe_movement(location: Part, movement: &Movement, goods: Part) -> Description {
+    match movement {
+        Movement::Receipt => say!("[Receive|Received] {goods} in {location}", goods, location),
+        Movement::Count => say!("[Count|Counted] {goods} in {location}", goods, location),
+        Movement::WriteOff => say!("[Write|Wrote] off {goods} in {location}", goods, location),
+        Movement::MoveTo(to) => {
+            say!("[Move|Moved] {goods} from {location} to {to}", goods, location, to = place(to))
+        }
+    }
+}
+
+fn describe_policy(policy: &Policy) -> Description {
+    let method = |DeliveryMethod { name, fee, .. }: &DeliveryMethod| {
+        message!("{name} for {fee}", name, fee = in_point(fee))
+    };
+    let mut description = say!("Set the shop's policy");
+    description.notes.extend(
+        [
+            (!policy.methods.is_empty()).then(|| ("delivery", Part::list(policy.methods.iter().map(method)))),
+            (!policy.locations.is_empty()).then(|| ("locations", Part::list(&policy.locations))),
+            policy
+                .verification
+                .as_ref()
+                .map(|Verification { purpose, .. }| ("verification", Part::from(&purpose.name))),
+            (policy.second_level_bps > 0).then_some(("second_level", Part::Share(policy.second_level_bps))),
+        ]
+        .into_iter()
+        .flatten(),
+    );
+    description
+}
+
+fn start(from_ms: u64) -> Part {
+    if from_ms == 0 { message!("now").into() } else { Part::Time(from_ms) }
+}
+
+fn markdown(Markdown { sku, sale }: &Markdown) -> Message {
+    let Some(SalePrice { price, from_ms, until_ms }) = *sale else {
+        return message!("{sku} to its list price", sku);
+    };
+    message!(
+        "{sku} to {price} from {from} until {until}",
+        sku,
+        price = in_point(&price),
+        from = start(from_ms),
+        until = Time(until_ms)
+    )
+}
+
+fn describe_coupon(coupon: &Coupon) -> Description {
+    let mut description = say!(
+        "[Issue|Issued] the coupon {code} for {discount} off, from {from} until {until}",
+        code = &coupon.code,
+        discount = coupon.discount,
+        from = start(coupon.from_ms),
+        until = Time(coupon.until_ms)
+    );
+    description.notes.extend(
+        [
+            (coupon.min_total > 0).then(|| ("minimum", in_point(&coupon.min_total))),
+            coupon.max_uses.map(|uses| ("maximum_uses", uses.into())),
+            coupon.per_buyer.map(|uses| ("uses_per_buyer", uses.into())),
+        ]
+        .into_iter()
+        .flatten(),
+    );
+    description
+}
+
+impl Action for Act {
+    fn describe(&self, _: Option<&Receipt>) -> Description {
+        match self {
+            Self::Open(terms) => say!("[Open|Opened] the shop")
+                .note("referral", Part::Share(terms.referral_bps))
+                .note("earn", message!("{units} units of points per POINT", units = terms.earn))
+                .note("addresses", &terms.address_bucket),
+            Self::Close => say!("[Close|Closed] the shop"),
+            Self::Unstake => say!("[Withdraw|Withdrew] the shop's stake"),
+            Self::List { merchant, products } => match &products[..] {
+                [only] => say!("[List|Listed] {name}", name = &only.details.name),
+                all => say!("[List|Listed] {count} products", count = all.len()),
+            }
+            .note("shop", merchant),
+            Self::Delist { merchant, skus } => {
+                say!("[Delist|Delisted] {skus}", skus = first_few(skus.iter())).note("shop", merchant)
+            }
+            Self::Stock { merchant, sku, change, reference } => match change {
+                StockChange::Add(units) => say!("[Add|Added] {units} × {sku} to the stock", units, sku),
+                StockChange::Remove(units) => say!("[Write|Wrote] off {units} × {sku}", units, sku),
+                StockChange::Set(units) => say!("Set the stock of {sku} to {units}", sku, units),
+            }
+            .note("shop", merchant)
+            .reference(reference),
+            Self::Place(purchase) => describe_purchase(purchase),
+            Self::Checkout { purchase, choices } => {
+                describe_purchase(purchase).note("delivery", &choices.method).note("coupon", &choices.coupon)
+            }
+            Self::SetPolicy { merchant, policy } => describe_policy(policy).note("shop", merchant),
+            Self::SetSales { merchant, markdowns } => {
+                say!("Set the prices of {skus}", skus = first_few(markdowns.iter().map(markdown)))
+                    .note("shop", merchant)
+            }
+            Self::SetServices { merchant, skus, is_service } => match is_service {
+                true => say!("[Mark|Marked] {skus} as services", skus = first_few(skus.iter())),
+                false => say!("[Mark|Marked] {skus} as goods", skus = first_few(skus.iter())),
+            }
+            .note("shop", merchant),
+            Self::SetCoupon { merchant, coupon } => describe_coupon(coupon).note("shop", merchant),
+            Self::EndCoupon { merchant, code } => {
+                say!("[End|Ended] the coupon {code}", code).note("shop", merchant)
+            }
+            Self::Inventory { merchant, location, movement, lines, reference } => {
+                describe_movement(place(location), movement, goods(lines))
+                    .note("shop", merchant)
+                    .reference(reference)
+            }
+            Self::Block { merchant, buyer, is_blocked } => match is_blocked {
+                true => say!("[Block|Blocked] the orders of {buyer}", buyer),
+                false => say!("[Unblock|Unblocked] the orders of {buyer}", buyer),
+            }
+            .note("shop", merchant),
+            Self::OfferReports(prices) => {
+                let prices =
+                    Part::list([prices.market, prices.category, prices.product].iter().map(in_point));
+                say!("[Offer|Offered] reports by market, category and product for {prices}", prices)
+            }
+            Self::ShareSales { provider: Some(provider) } => {
+                say!("[Share|Shared] the shop's sales with {provider}", provider)
+            }
+            Self::ShareSales { provider: None } => say!("[Stop|Stopped] sharing the shop's sales"),
+            Self::BuyProviderReport { member, provider, detail, limit, .. } => say!(
+                "[Buy|Bought] a report by {detail} from {provider} for at most {limit}",
+                detail = Part::term(detail),
+                provider,
+                limit = in_point(limit)
+            )
+            .note("account", member),
+            Self::Update { order, step } => describe_step(*order, step),
+            Self::Bid { merchant, target, product, units } => {
+                let place = match target {
+                    Target::Banner => message!("a banner"),
+                    Target::Keyword(word) => message!("the keyword {word}", word),
+                };
+                say!(
+                    "Bid {amount} to advertise {product} with {place}",
+                    amount = in_wmall(units),
+                    product,
+                    place
+                )
+                .note("shop", merchant)
+            }
+            Self::BuyReport { merchant, limit, .. } => {
+                say!("[Buy|Bought] a market report for at most {limit}", limit = in_point(limit))
+                    .note("shop", merchant)
+            }
+        }
+    }
+
+    /// A buyer must be able to dispute without a sponsor, which is often the shop.
+    fn is_follow_up(&self) -> bool {
+        matches!(self, Self::Update { .. })
+    }
+
+    fn named(self) -> Vec<AccountId> {
+        match self {
+            Self::List { merchant, .. }
+            | Self::Delist { merchant, .. }
+            | Self::Stock { merchant, .. }
+            | Self::Bid { merchant, .. }
+            | Self::SetPolicy { merchant, .. }
+            | Self::SetSales { merchant, .. }
+            | Self::SetServices { merchant, .. }
+            | Self::SetCoupon { merchant, .. }
+            | Self::EndCoupon { merchant, .. }
+            | Self::Inventory { merchant, .. }
+            | Self::Block { merchant, .. }
+            | Self::BuyProviderReport { member: merchant, .. }
+            | Self::BuyReport { merchant, .. } => vec![merchant],
+            Self::Place(purchase) | Self::Checkout { purchase, .. } => vec![purchase.merchant],
+            Self::ShareSales { provider } => provider.into_iter().collect(),
+            Self::Open(_) | Self::Close | Self::Unstake | Self::Update { .. } | Self::OfferReports(_) => {
+                Vec::new()
+            }
+        }
+    }
+
+    /// The actions do not name their assets, so this counts them for any. A stake depends on the state, so opening a
+    /// shop counts as everything.
+    fn outgoing(&self, _: AssetId) -> u64 {
+        match self {
+            Self::Open(_) => u64::MAX,
+            Self::Place(purchase) | Self::Checkout { purchase, .. } => {
+                purchase.convert.iter().map(|sale| sale.units).fold(purchase.max_total, u64::saturating_add)
+            }
+            Self::Bid { units, .. }
+            | Self::BuyReport { limit: units, .. }
+            | Self::BuyProviderReport { limit: units, .. } => *units,
+            _ => 0,
+        }
+    }
+
+    fn visibility(&self) -> Option<Visibility> {
+        // A step that closes an order also pays its referrer, who must not learn the buyer.
+        matches!(self, Self::Update { .. })
+            .then_some(Visibility { audience: Audience::Auditors, is_batch: true })
+    }
+
+    fn since(&self) -> u16 {
+        match self {
+            Self::Update { step: Step::RefundAll { .. } | Step::WithdrawReturn, .. } => 4,
+            Self::Open(_)
+            | Self::Close
+            | Self::Unstake
+            | Self::List { .. }
+            | Self::Delist { .. }
+            | Self::Stock { .. }
+            | Self::Place(_)
+            | Self::Update { .. }
+            | Self::Bid { .. }
+            | Self::BuyReport { .. } => 0,
+            _ => 4,
+        }
+    }
+
+    fn is_exit(&self) -> bool {
+        matches!(self, Self::Unstake)
+    }
+}

@@ -1,0 +1,215 @@
+//! Stock by location, and the records of its changes. A variant's own entry has its main stock.
+
+use super::action::{Movement, StockChange, Units};
+use super::error::Error;
+use super::policy::Policy;
+use super::promotions::check_batch;
+use super::rules::PAGE_SIZE;
+use super::state::{ITEMS, Item, Stock, listed};
+use crate::members::Member;
+use crate::modules::prelude::*;
+
+/// The stock at named locations; see [`Bin::key`].
+const LOCAL: Table<(AccountId, String), Stock> = Table::new(MALL_MODULE, "local-stock");
+/// The named locations that have ever had a shop's stock. That stock stays visible after a location is removed.
+const USED: Table<AccountId, Vec<String>> = Table::new(MALL_MODULE, "used-locations");
+const MAX_USED: usize = 64;
+/// Each shop's records, newest first.
+const RECORDS: Table<Position, StockRecord> = Table::new(MALL_MODULE, "stock-records");
+const LAST_RECORD: Table<u32, u64> = Table::new(MALL_MODULE, "last-stock-record");
+/// Number of a shop's records that stay in the state.
+const KEPT: u64 = 1024;
+
+/// The stock of one variant at one location.
+pub(super) struct Bin<'a> {
+    pub(super) variant: &'a (AccountId, String),
+    pub(super) location: &'a str,
+}
+
+impl Bin<'_> {
+    /// A SKU has no line break, so the keys are distinct.
+    pub(super) fn key(&self) -> (AccountId, String) {
+        let (merchant, sku) = self.variant;
+        (*merchant, if self.location.is_empty() { sku.clone() } else { format!("{sku}\n{}", self.location) })
+    }
+
+    pub(super) fn get(&self, state: &impl Source, item: &Item) -> Read<Stock> {
+        Ok(if self.location.is_empty() {
+            item.stock
+        } else {
+            state.entry(&LOCAL, &self.key())?.unwrap_or_default()
+        })
+    }
+
+    pub(super) fn put(&self, context: &mut Context<'_, '_>, item: &Item, stock: Stock) {
+        match self.location {
+            "" => context.put(&ITEMS, self.variant, &Item { stock, ..item.clone() }),
+            _ => context.put(&LOCAL, &self.key(), &stock),
+        }
+    }
+
+    /// Returns the units that were on hand before.
+    pub(super) fn change(&self, context: &mut Context<'_, '_>, change: StockChange) -> Outcome<u64> {
+        let item = listed(context, self.variant)?;
+        let before = self.get(context, &item)?;
+        let available = before.available;
+        let mut stock = before;
+        match change {
+            StockChange::Add(units) => stock.set_available(add(available, units.into())?),
+            StockChange::Remove(units) => {
+                let short = || Error::OutOfStock { sku: self.variant.1.clone(), available, needed: units };
+                stock.set_available(available.checked_sub(units.into()).ok_or_else(short)?)
+            }
+            StockChange::Set(units) => stock.count(context, &self.key(), units),
+        }
+        stock.cover_missing(context, &self.key());
+        self.put(context, &item, stock);
+        Ok(before.on_hand())
+    }
+}
+
+/// One variant in a record.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct RecordedUnits {
+    /// The variant.
+    pub sku: String,
+    /// The units that were received, counted, written off or moved.
+    pub quantity: u32,
+    /// The units on hand before, according to the ledger.
+    pub before: u64,
+}
+
+/// A receipt, a count, a write-off or a move.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct StockRecord {
+    /// Its number in the shop, from 1.
+    pub number: u64,
+    /// When it was made, in milliseconds since the Unix epoch.
+    pub at_ms: u64,
+    /// The merchant, or the member of staff.
+    pub by: AccountId,
+    /// Where. Empty for the main stock.
+    pub location: String,
+    /// What happened.
+    pub movement: Movement,
+    /// The sender's id for it, such as the number of a delivery note.
+    pub reference: String,
+    /// The variants.
+    pub lines: Vec<RecordedUnits>,
+}
+
+/// Checks that a location can take stock, and remembers it.
+fn open(context: &mut Context<'_, '_>, merchant: &AccountId, location: &String) -> Outcome {
+    if location.is_empty() {
+        return Ok(());
+    }
+    Policy::of(context, merchant).check_location(location)?;
+    let mut used = context.get(&USED, merchant).unwrap_or_default();
+    if !used.contains(location) {
+        require(
+            context,
+            used.len() < MAX_USED,
+            "a shop uses at most 64 names for locations; reuse an earlier one",
+        )?;
+        used.push(location.clone());
+        context.put(&USED, merchant, &used);
+    }
+    Ok(())
+}
+
+fn record_position(shop: u32, number: u64) -> Position {
+    position(shop, (!number).into())
+}
+
+impl StockRecord {
+    pub(super) fn new(
+        context: &Context<'_, '_>,
+        location: &str,
+        movement: Movement,
+        reference: &str,
+    ) -> Self {
+        Self {
+            number: 0,
+            at_ms: context.time.0,
+            by: context.sender,
+            location: location.into(),
+            movement,
+            reference: reference.into(),
+            lines: Vec::new(),
+        }
+    }
+
+    pub(super) fn save(mut self, context: &mut Context<'_, '_>, shop: u32) {
+        if context.protocol() < 4 || self.lines.is_empty() {
+            return;
+        }
+        self.number = context.get(&LAST_RECORD, &shop).unwrap_or(0).saturating_add(1);
+        context.put(&LAST_RECORD, &shop, &self.number);
+        context.put(&RECORDS, &record_position(shop, self.number), &self);
+        context.delete(&RECORDS, &record_position(shop, self.number.saturating_sub(KEPT)));
+    }
+
+    /// Changes the stock of these variants, and saves the record.
+    pub(super) fn apply(mut self, context: &mut Context<'_, '_>, shop: &Member, lines: &[Units]) -> Outcome {
+        check_batch(context, lines.len())?;
+        match &self.movement {
+            Movement::WriteOff | Movement::MoveTo(_)
+                if !self.location.is_empty()
+                    && context.get(&USED, &shop.account).unwrap_or_default().contains(&self.location) => {}
+            _ => open(context, &shop.account, &self.location)?,
+        }
+        if let Movement::MoveTo(location) = &self.movement {
+            require(context, *location != self.location, "a move needs two different locations")?;
+            open(context, &shop.account, location)?;
+        }
+        for Units { sku, quantity } in lines.iter().cloned() {
+            require(context, self.lines.iter().all(|line| line.sku != sku), "name each SKU once")?;
+            let variant = &(shop.account, sku.clone());
+            let change = match self.movement {
+                Movement::Receipt => StockChange::Add(quantity),
+                Movement::Count => StockChange::Set(quantity),
+                Movement::WriteOff | Movement::MoveTo(_) => StockChange::Remove(quantity),
+            };
+            let before = Bin { variant, location: &self.location }.change(context, change)?;
+            if let Movement::MoveTo(location) = &self.movement {
+                Bin { variant, location }.change(context, StockChange::Add(quantity))?;
+            }
+            self.lines.push(RecordedUnits { sku, quantity, before });
+        }
+        self.save(context, shop.id);
+        Ok(())
+    }
+}
+
+pub(super) fn records(state: Reader<'_>, shop: u32, before: Option<u64>) -> Read<Vec<StockRecord>> {
+    page(state, &RECORDS, positions(shop, before.map_or(0, |number| !number.saturating_sub(1))), PAGE_SIZE)
+}
+
+/// A variant's stock at a location.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct LocalStock {
+    /// The variant.
+    pub sku: String,
+    /// Empty for the main stock.
+    pub location: String,
+    /// Its units.
+    pub stock: Stock,
+}
+
+pub(super) fn levels(state: Reader<'_>, merchant: AccountId, skus: Vec<String>) -> Read<Vec<LocalStock>> {
+    let locations = state.get(&USED, &merchant)?.unwrap_or_default();
+    let mut all = Vec::new();
+    for variant in skus.into_iter().take(PAGE).map(|sku| (merchant, sku)) {
+        let Some(item) = state.get(&ITEMS, &variant)? else { continue };
+        for location in [&String::new()].into_iter().chain(&locations) {
+            let stock = Bin { variant: &variant, location }.get(&state, &item)?;
+            if location.is_empty() || stock != Stock::default() {
+                all.push(LocalStock { sku: variant.1.clone(), location: location.clone(), stock });
+            }
+        }
+    }
+    Ok(all)
+}

@@ -1,0 +1,55 @@
+//! The latest changes of an account's orders. They are read from the orders' histories, so they need no state.
+
+use std::collections::BTreeSet;
+
+use super::order::{MAX_NUMBER, OPEN, ORDERS, OrderState, PURCHASES, SALES, SHOP_ORDERS, of_buyer, of_sale};
+use crate::modules::prelude::*;
+
+/// An order has entered a state.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct OrderNotice {
+    /// The order's number.
+    pub order: u64,
+    /// The state.
+    pub state: OrderState,
+    /// When, in milliseconds since the Unix epoch.
+    pub at_ms: u64,
+    /// The reason or the tracking number, if any.
+    pub note: String,
+}
+
+pub(super) fn since(
+    state: Reader<'_>,
+    account: AccountId,
+    shop: u32,
+    since_ms: u64,
+) -> Read<Vec<OrderNotice>> {
+    let closed = page(
+        state,
+        &SALES,
+        of_sale(shop, since_ms, 0).0..=of_sale(shop, MAX_NUMBER, MAX_NUMBER).0,
+        64 * PAGE,
+    )?;
+    let ids = [
+        page(state, &PURCHASES, of_buyer(&account, MAX_NUMBER).0..=of_buyer(&account, 0).0, PAGE)?,
+        page(state, &SHOP_ORDERS, positions(shop, 0), PAGE)?,
+        closed.into_iter().rev().take(PAGE).collect(),
+        page(state, &OPEN, positions(shop, 0), 16 * PAGE)?,
+    ];
+    let mut all = Vec::new();
+    for id in BTreeSet::from_iter(ids.concat()) {
+        let order = state.get(&ORDERS, &Position(id.into()))?;
+        let own = order.filter(|order| [order.buyer, order.merchant].contains(&account));
+        let changes =
+            own.into_iter().flat_map(|order| order.history).filter(|change| change.at_ms >= since_ms);
+        all.extend(changes.map(|change| OrderNotice {
+            order: id,
+            state: change.state,
+            at_ms: change.at_ms,
+            note: change.note,
+        }));
+    }
+    all.sort_by_key(|notice| notice.at_ms);
+    Ok(all.into_iter().rev().take(PAGE).collect())
+}

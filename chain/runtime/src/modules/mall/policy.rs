@@ -1,0 +1,114 @@
+//! How a shop sells: its delivery methods and stock locations, who may buy, and a second level of commission.
+
+use std::collections::BTreeSet;
+
+use super::error::Error;
+use super::rules::MAX_CODE;
+use crate::credentials::{self, PURPOSES, PurposeId};
+use crate::modules::prelude::*;
+use crate::point::MAX_AMOUNT;
+
+/// The policy of each shop that has set one.
+pub const POLICIES: Table<AccountId, Policy> = Table::new(MALL_MODULE, "policies");
+/// Maximum number of a shop's delivery methods, and of its named locations.
+pub const MAX_METHODS: usize = 16;
+
+/// A way in which goods reach their buyer. Amounts are in units of POINT.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+pub struct DeliveryMethod {
+    /// The name that buyers choose.
+    pub name: String,
+    /// Whether the buyer collects the goods, and so gives no address.
+    pub is_pickup: bool,
+    /// The fee per order.
+    #[serde(with = "Decimal")]
+    pub fee: u64,
+    /// The price of the goods, after any discount, from which there is no fee.
+    #[serde(with = "MaybeDecimal")]
+    pub free_from: Option<u64>,
+    /// The location whose stock it uses. Empty for the main stock.
+    pub location: String,
+}
+
+/// The credential that a shop's buyers need.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "BuyerVerification")]
+pub struct Verification {
+    /// The purpose that names the issuer and the required attributes.
+    pub purpose: PurposeId,
+    /// If true, a buyer enrols any account under its pseudonym. Otherwise the certified account itself buys.
+    pub is_anonymous: bool,
+}
+
+/// How a shop sells. An order keeps what applied when it was placed.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "ShopPolicy")]
+pub struct Policy {
+    /// The first method is the default. Without any, the shop ships from its main stock for free.
+    pub methods: Vec<DeliveryMethod>,
+    /// The places that hold stock, besides the main stock.
+    pub locations: Vec<String>,
+    /// Null if anyone may buy.
+    pub verification: Option<Verification>,
+    /// The share of a commission that goes to the referrer's own referrer, in basis points.
+    pub second_level_bps: u16,
+}
+
+fn are_names<'a>(names: impl ExactSizeIterator<Item = &'a String>) -> bool {
+    let count = names.len();
+    count <= MAX_METHODS && BTreeSet::from_iter(names.filter(|name| is_text(name, MAX_CODE))).len() == count
+}
+
+impl Policy {
+    /// Adds a method, or replaces the one with its name.
+    pub fn set_method(&mut self, method: DeliveryMethod) {
+        match self.methods.iter_mut().find(|known| known.name == method.name) {
+            Some(known) => *known = method,
+            None => self.methods.push(method),
+        }
+    }
+
+    pub(super) fn of(context: &Context<'_, '_>, merchant: &AccountId) -> Self {
+        (context.protocol() >= 4).then(|| context.get(&POLICIES, merchant)).flatten().unwrap_or_default()
+    }
+
+    pub(super) fn check_location(&self, location: &String) -> Outcome {
+        let is_known = location.is_empty() || self.locations.contains(location);
+        ensure(is_known, Error::UnknownLocation { location: location.clone() })
+    }
+
+    /// Returns the locations from which buyers can order.
+    pub(super) fn outlets(&self) -> BTreeSet<&str> {
+        let main = self.methods.is_empty().then_some("");
+        self.methods.iter().map(|method| method.location.as_str()).chain(main).collect()
+    }
+
+    /// Returns the id under which the sender's orders count towards limits.
+    pub(super) fn person(&self, context: &Context<'_, '_>) -> Outcome<AccountId> {
+        let Some(Verification { purpose, is_anonymous }) = &self.verification else {
+            return Ok(context.sender);
+        };
+        let person = match is_anonymous {
+            true => credentials::pseudonym(context, purpose)
+                .map(|pseudonym| AccountId(blake3::derive_key("wmall 2026 buyer v1", &pseudonym))),
+            false => credentials::is_certified(context, purpose).then_some(context.sender),
+        };
+        person.ok_or(Error::NotVerified.into())
+    }
+
+    pub(super) fn save(&self, context: &mut Context<'_, '_>, merchant: &AccountId) -> Outcome {
+        let are_named =
+            are_names(self.methods.iter().map(|method| &method.name)) && are_names(self.locations.iter());
+        let rule = "a shop has at most 16 methods and 16 locations, with distinct names of 1 to 32 bytes";
+        require(context, are_named, rule)?;
+        for method in &self.methods {
+            require(context, method.fee <= MAX_AMOUNT, "a delivery fee is at most 100000000000 POINT")?;
+            self.check_location(&method.location)?;
+        }
+        require(context, self.second_level_bps <= 5000, "the second level gets at most 50% of a commission")?;
+        let exists = self.verification.iter().all(|wanted| context.get(&PURPOSES, &wanted.purpose).is_some());
+        require(context, exists, "there is no such purpose; `wmall credential open` creates one")?;
+        context.put(&POLICIES, merchant, self);
+        Ok(())
+    }
+}

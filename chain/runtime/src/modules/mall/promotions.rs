@@ -1,0 +1,252 @@
+//! Sale prices, services and coupons.
+
+use wmall_ledger::TableKey;
+
+use super::error::Error;
+use super::rules::{MAX_BATCH, MAX_CODE};
+use super::state::ITEMS;
+use crate::modules::prelude::*;
+use crate::point::in_point;
+
+/// By merchant and SKU.
+pub(super) const EXTRAS: Table<(AccountId, String), Extras> = Table::new(MALL_MODULE, "extras");
+const COUPONS: Table<Position, IssuedCoupon> = Table::new(MALL_MODULE, "coupons");
+/// The uses of a coupon, by its position and the person.
+const USES: Table<(u128, AccountId), u32> = Table::new(MALL_MODULE, "coupon-uses");
+
+/// A lower price for some time. Times are in milliseconds since the Unix epoch.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+pub struct SalePrice {
+    /// The price of one unit, in units of POINT.
+    #[serde(with = "Decimal")]
+    pub price: u64,
+    /// When it starts to apply.
+    pub from_ms: u64,
+    /// When the list price applies again.
+    pub until_ms: u64,
+}
+
+/// Replaces the sale price of a variant.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, JsonSchema)]
+pub struct Markdown {
+    /// The variant.
+    pub sku: String,
+    /// Null ends its sale.
+    pub sale: Option<SalePrice>,
+}
+
+#[derive(Default, Encode, Decode)]
+pub(super) struct Extras {
+    pub(super) sale: Option<SalePrice>,
+    pub(super) is_service: bool,
+}
+
+/// How a listed variant is priced.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "VariantPricing")]
+#[non_exhaustive]
+pub struct Pricing {
+    /// The price outside a sale, in units of POINT.
+    #[serde(with = "Decimal")]
+    pub list_price: u64,
+    /// Its last sale, which may be in the past or the future.
+    pub sale: Option<SalePrice>,
+    /// Whether it needs no delivery.
+    pub is_service: bool,
+}
+
+impl Pricing {
+    pub(super) fn of(state: &impl Source, key: &(AccountId, String)) -> Read<Option<Self>> {
+        let Extras { sale, is_service } = state.entry(&EXTRAS, key)?.unwrap_or_default();
+        let item = state.entry(&ITEMS, key)?.filter(|item| item.is_listed);
+        Ok(item.map(|item| Self { list_price: item.price, sale, is_service }))
+    }
+
+    /// Returns the sale that lowers the price at a time.
+    pub fn sale_at(&self, at_ms: u64) -> Option<SalePrice> {
+        self.sale
+            .filter(|sale| (sale.from_ms..sale.until_ms).contains(&at_ms) && sale.price < self.list_price)
+    }
+
+    /// Returns the price at a time.
+    pub fn price_at(&self, at_ms: u64) -> u64 {
+        self.sale_at(at_ms).map_or(self.list_price, |sale| sale.price)
+    }
+}
+
+pub(super) fn not_for_sale(sku: &String) -> Failure {
+    Failure::from(Error::NotForSale).with(message!("the shop does not sell the SKU {sku}", sku))
+}
+
+pub(super) fn check_batch(context: &mut Context<'_, '_>, count: usize) -> Outcome {
+    require(context, (1..=MAX_BATCH).contains(&count), "an action changes 1 to 256 variants")
+}
+
+pub(super) fn set_sales(context: &mut Context<'_, '_>, merchant: AccountId, all: Vec<Markdown>) -> Outcome {
+    check_batch(context, all.len())?;
+    for Markdown { sku, sale } in all {
+        let key = (merchant, sku);
+        let Pricing { list_price, is_service, .. } =
+            Pricing::of(context, &key)?.ok_or(not_for_sale(&key.1))?;
+        if let Some(sale) = sale {
+            let is_lower = (1..list_price).contains(&sale.price);
+            require(context, is_lower, "a sale price is above 0, and below the list price")?;
+            check_dates(context, sale.from_ms, sale.until_ms)?;
+        }
+        context.put(&EXTRAS, &key, &Extras { sale, is_service });
+    }
+    Ok(())
+}
+
+pub(super) fn set_services(
+    context: &mut Context<'_, '_>,
+    merchant: AccountId,
+    skus: Vec<String>,
+    is_service: bool,
+) -> Outcome {
+    check_batch(context, skus.len())?;
+    for key in skus.into_iter().map(|sku| (merchant, sku)) {
+        let sale = Pricing::of(context, &key)?.ok_or(not_for_sale(&key.1))?.sale;
+        context.put(&EXTRAS, &key, &Extras { sale, is_service });
+    }
+    Ok(())
+}
+
+fn check_dates(context: &mut Context<'_, '_>, from_ms: u64, until_ms: u64) -> Outcome {
+    require(
+        context,
+        from_ms.max(context.time.0) < until_ms,
+        "the end must be in the future, and after the start",
+    )
+}
+
+/// What a coupon takes off the price of the goods.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Discount {
+    /// Units of POINT, up to the price.
+    Amount(#[serde(with = "Decimal")] u64),
+    /// A share in basis points, rounded down.
+    Share(u16),
+}
+
+impl From<Discount> for Part {
+    fn from(discount: Discount) -> Self {
+        match discount {
+            Discount::Amount(units) => in_point(&units),
+            Discount::Share(bps) => Self::Share(bps),
+        }
+    }
+}
+
+/// A discount on an order. Times are in milliseconds since the Unix epoch.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+pub struct Coupon {
+    /// What the buyer types. The case and width of Latin letters, and white space, do not matter.
+    pub code: String,
+    /// The discount.
+    pub discount: Discount,
+    /// The lowest price of the goods, in units of POINT.
+    #[serde(with = "Decimal")]
+    pub min_total: u64,
+    /// When it becomes valid.
+    pub from_ms: u64,
+    /// When it expires.
+    pub until_ms: u64,
+    /// The most orders that can use it.
+    pub max_uses: Option<u32>,
+    /// The most orders of one buyer.
+    pub per_buyer: Option<u32>,
+}
+
+/// A coupon of a shop.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct IssuedCoupon {
+    /// Its terms.
+    pub coupon: Coupon,
+    /// The orders that have used it, except those that ended before shipping.
+    pub uses: u32,
+}
+
+fn coupon_position(shop: u32, code: &str) -> Position {
+    let narrow = |letter: char| match u32::from(letter) {
+        wide @ 0xff01..=0xff5e => char::from(wide.saturating_sub(0xfee0) as u8),
+        _ => letter,
+    };
+    let letters = code.chars().filter(|letter| !" \t\r\n\u{a0}\u{3000}".contains(*letter)).map(narrow);
+    position(shop, u128::from_be_bytes(String::from_iter(letters).to_ascii_uppercase().suffix()))
+}
+
+/// Adds a coupon, or replaces its terms. Earlier uses still count.
+pub(super) fn set_coupon(context: &mut Context<'_, '_>, shop: u32, coupon: Coupon) -> Outcome {
+    let at = coupon_position(shop, &coupon.code);
+    let is_code = is_text(&coupon.code, MAX_CODE) && at != coupon_position(shop, "");
+    require(context, is_code, "a coupon's code has 1 to 32 bytes, on one line")?;
+    let is_discount = matches!(coupon.discount, Discount::Amount(1..) | Discount::Share(1..=10_000));
+    require(context, is_discount, "a discount is above 0, and at most 100%")?;
+    require(
+        context,
+        ![coupon.max_uses, coupon.per_buyer].contains(&Some(0)),
+        "a limit of uses is at least 1",
+    )?;
+    check_dates(context, coupon.from_ms, coupon.until_ms)?;
+    let uses = context.get(&COUPONS, &at).map_or(0, |known| known.uses);
+    context.put(&COUPONS, &at, &IssuedCoupon { coupon, uses });
+    Ok(())
+}
+
+pub(super) fn end_coupon(context: &mut Context<'_, '_>, shop: u32, code: &str) -> Outcome {
+    let at = coupon_position(shop, code);
+    let mut issued = context.get(&COUPONS, &at).ok_or(Error::InvalidCoupon)?;
+    issued.coupon.until_ms = issued.coupon.until_ms.min(context.time.0);
+    context.put(&COUPONS, &at, &issued);
+    Ok(())
+}
+
+pub(super) fn find(state: &impl Source, shop: u32, code: &str) -> Read<Option<IssuedCoupon>> {
+    state.entry(&COUPONS, &coupon_position(shop, code))
+}
+
+impl IssuedCoupon {
+    /// Returns the discount on goods with this price.
+    pub(super) fn discount(&self, goods: u64, at_ms: u64) -> Outcome<u64> {
+        let Self { coupon, uses } = self;
+        ensure((coupon.from_ms..coupon.until_ms).contains(&at_ms), Error::InvalidCoupon)?;
+        ensure(coupon.max_uses.is_none_or(|max| *uses < max), Error::CouponUsed)?;
+        ensure(goods >= coupon.min_total, Error::CouponMinimum { minimum: in_point(&coupon.min_total) })?;
+        Ok(match coupon.discount {
+            Discount::Amount(units) => units.min(goods),
+            Discount::Share(bps) => portion(goods, bps.into(), BPS),
+        })
+    }
+}
+
+/// Adds a use of a coupon, or with a `change` of -1 takes one back. An empty code does nothing.
+pub(super) fn count_use(
+    context: &mut Context<'_, '_>,
+    shop: u32,
+    code: &str,
+    person: AccountId,
+    change: i32,
+) -> Outcome {
+    if code.is_empty() {
+        return Ok(());
+    }
+    let at = coupon_position(shop, code);
+    let mut issued = context.get(&COUPONS, &at).ok_or(Error::InvalidCoupon)?;
+    let own = context.get(&USES, &(at.0, person)).unwrap_or(0).saturating_add_signed(change);
+    ensure(change < 0 || issued.coupon.per_buyer.is_none_or(|max| own <= max), Error::CouponUsed)?;
+    issued.uses = issued.uses.saturating_add_signed(change);
+    if own == 0 {
+        context.delete(&USES, &(at.0, person))
+    } else {
+        context.put(&USES, &(at.0, person), &own)
+    }
+    context.put(&COUPONS, &at, &issued);
+    Ok(())
+}
+
+pub(super) fn coupons(state: Reader<'_>, shop: u32, after: Option<String>) -> Read<Vec<IssuedCoupon>> {
+    page_after(state, &COUPONS, shop, after.map(|code| coupon_position(shop, &code)))
+}

@@ -1,0 +1,318 @@
+//! The reports that data providers sell, on the sales of the shops that have opted in. Needs protocol 4.
+//!
+//! A period's sales are divided into cells of at least 20 buyers, and every level of detail sums whole cells. Subtracting
+//! one level from another therefore reveals no smaller group. The provider itself sees no orders.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use wmall_ledger::TableKey;
+
+use super::action::{Detail, Due, ReportPrices};
+use super::charges::CHARGES;
+use super::error::Error;
+use super::index::CATEGORIES;
+use super::order::{LINES, Line};
+use super::parameters::{FEE, PROVIDER_PERIOD, RETENTION};
+use super::rules::{MIN_GROUP, period_end};
+use super::state::PRODUCTS;
+use crate::growth::{self, Heading};
+use crate::members::{self, DATA_PROVIDERS, MEMBERS, Member, Status};
+use crate::modules::prelude::*;
+use crate::point::{MAX_AMOUNT, point};
+use crate::wmall::pay_income;
+
+/// The providers with their prices, by member id.
+const PROVIDERS: Table<Position, DataProvider> = Table::new(MALL_MODULE, "providers");
+/// The provider of each shop that has opted in.
+pub(super) const SHARING: Table<AccountId, AccountId> = Table::new(MALL_MODULE, "sharing");
+/// By [`edition`].
+const EDITIONS: Table<Position, Edition> = Table::new(MALL_MODULE, "editions");
+/// By edition and product id.
+const TALLIES: Table<Position, Turnover> = Table::new(MALL_MODULE, "tallies");
+/// The finest level that a member has bought, and what it has paid, by edition and member id.
+const LICENCES: Table<Position, (Detail, u64)> = Table::new(MALL_MODULE, "licences");
+
+/// Further products of a period are summed under the id 0.
+const MAX_PRODUCTS: u32 = 16_384;
+const MAX_EDITIONS: usize = 24;
+
+/// A member that sells reports.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct DataProvider {
+    /// Its account.
+    pub account: AccountId,
+    /// Its prices.
+    pub prices: ReportPrices,
+}
+
+#[derive(Default, Encode, Decode)]
+struct Turnover {
+    category: u64,
+    units: u64,
+    sales: u64,
+    /// Hashes of up to 20 buyers, which are enough to tell whether any union has 20.
+    buyers: BTreeSet<u32>,
+}
+
+impl Turnover {
+    fn add(&mut self, other: &Self) {
+        self.units = self.units.saturating_add(other.units);
+        self.sales = self.sales.saturating_add(other.sales);
+        for buyer in &other.buyers {
+            if !self.is_group() {
+                self.buyers.insert(*buyer);
+            }
+        }
+    }
+
+    fn is_group(&self) -> bool {
+        self.buyers.len() >= MIN_GROUP as usize
+    }
+}
+
+#[derive(Default, Encode, Decode)]
+struct Edition {
+    from_ms: u64,
+    until_ms: u64,
+    products: u32,
+    total: Turnover,
+}
+
+/// A provider's report on one period.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct ProviderReport {
+    /// Start of the period, in milliseconds since the Unix epoch.
+    pub from_ms: u64,
+    /// Its end, which identifies the report.
+    pub until_ms: u64,
+    /// The finest level that the member has bought.
+    pub bought: Option<Detail>,
+}
+
+/// The sales to at least 20 buyers, summed from parts that are rounded to two digits.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct ReportRow {
+    /// Null for all other categories together.
+    pub category: Option<String>,
+    /// Null for all other products together.
+    pub product: Option<String>,
+    /// The units that buyers kept.
+    pub units: u64,
+    /// Their price after coupons, in units of POINT.
+    #[serde(with = "Decimal")]
+    pub sales: u64,
+}
+
+/// Returns the position of a provider's period, newest first. Its last 32 bits are free.
+fn edition(provider: u32, until_ms: u64) -> u128 {
+    position(provider, u128::from(!until_ms) << 32).0
+}
+
+fn within(edition: u128) -> std::ops::RangeInclusive<u128> {
+    edition..=edition | u128::from(u32::MAX)
+}
+
+pub(super) fn offer(context: &mut Context<'_, '_>, prices: ReportPrices) -> Outcome {
+    let Member { id, account, .. } = provider(context, &context.sender)?;
+    let is_rising = [prices.market, prices.category, prices.product, MAX_AMOUNT].is_sorted();
+    require(context, is_rising, "a finer level costs at least as much as a coarser one")?;
+    context.put(&PROVIDERS, &Position(id.into()), &DataProvider { account, prices });
+    Ok(())
+}
+
+fn admitted(state: &impl Source, account: &AccountId) -> Read<Option<Member>> {
+    let Some(member) = state.entry(&MEMBERS, account)?.filter(|member| member.status == Status::Active)
+    else {
+        return Ok(None);
+    };
+    Ok(state.entry(&DATA_PROVIDERS, &Position(member.id.into()))?.map(|_| member))
+}
+
+fn provider(context: &Context<'_, '_>, account: &AccountId) -> Outcome<Member> {
+    admitted(context, account)?.ok_or(Error::NotProvider.into())
+}
+
+pub(super) fn share_sales(
+    context: &mut Context<'_, '_>,
+    merchant: AccountId,
+    with: Option<AccountId>,
+) -> Outcome {
+    match with {
+        Some(account) => context.put(&SHARING, &merchant, &provider(context, &account)?.account),
+        None => context.delete(&SHARING, &merchant),
+    }
+    Ok(())
+}
+
+/// Schedules the tally of an order that closes, because a long order needs the work of a whole action for it.
+pub(super) fn closed(context: &mut Context<'_, '_>, merchant: &AccountId, order: u64, buyer: AccountId) {
+    if let Some(Ok(member)) = context.get(&SHARING, merchant).map(|account| provider(context, &account)) {
+        context.schedule(context.time, encode(&Due::Tally { provider: member.id, order, buyer }));
+    }
+}
+
+pub(super) fn tally(context: &mut Context<'_, '_>, provider: u32, order: u64, buyer: AccountId) {
+    let length_ms = context.parameter(&PROVIDER_PERIOD).saturating_mul(1000);
+    let until_ms = period_end(context.time.0, length_ms);
+    let at = edition(provider, until_ms);
+    let mut edition = context.get(&EDITIONS, &Position(at)).unwrap_or_else(|| {
+        context.schedule(Time(after(context, &RETENTION)).plus(length_ms), encode(&Due::DropEdition(at)));
+        Edition { from_ms: until_ms.saturating_sub(length_ms), until_ms, ..Edition::default() }
+    });
+    let buyer = u128::from_be_bytes((at, buyer).suffix()) as u32;
+    let lines = context.get(&LINES, &Position(order.into())).unwrap_or_default();
+    let charges = context.get(&CHARGES, &Position(order.into())).unwrap_or_default();
+    for (line, paid) in
+        lines.iter().zip(charges.shares(&lines, Line::kept)).filter(|(line, _)| line.kept() > 0)
+    {
+        let own = Position(at | u128::from(line.product));
+        let (key, mut tally) = match context.get(&TALLIES, &own) {
+            Some(known) => (own, known),
+            None if edition.products < MAX_PRODUCTS => {
+                edition.products = edition.products.saturating_add(1);
+                (own, Turnover { category: line.category, ..Turnover::default() })
+            }
+            None => (Position(at), context.get(&TALLIES, &Position(at)).unwrap_or_default()),
+        };
+        let sold = Turnover { category: 0, units: line.kept().into(), sales: paid, buyers: [buyer].into() };
+        tally.add(&sold);
+        edition.total.add(&sold);
+        context.put(&TALLIES, &key, &tally);
+    }
+    context.put(&EDITIONS, &Position(at), &edition);
+}
+
+/// Deletes a part of an expired edition, and schedules the next part.
+pub(super) fn drop_edition(context: &mut Context<'_, '_>, at: u128) {
+    let tallies = context.scan(&TALLIES, within(at), PAGE);
+    let licences = context.scan(&LICENCES, within(at), PAGE);
+    context.delete(&EDITIONS, &Position(at));
+    tallies.iter().for_each(|(key, _)| context.delete(&TALLIES, key));
+    licences.iter().for_each(|(key, _)| context.delete(&LICENCES, key));
+    if tallies.len().max(licences.len()) == PAGE {
+        context.schedule(context.time, encode(&Due::DropEdition(at)));
+    }
+}
+
+/// Buys a level of a report. What the member has paid for the same report counts towards the price.
+pub(super) fn buy(
+    context: &mut Context<'_, '_>,
+    buyer: &Member,
+    seller: &AccountId,
+    until_ms: u64,
+    detail: Detail,
+    limit: u64,
+) -> Outcome {
+    ensure(buyer.status == Status::Active, members::Error::MemberNotActive)?;
+    let id = provider(context, seller)?.id;
+    let prices = context.get(&PROVIDERS, &Position(id.into())).ok_or(Error::NoReport)?.prices;
+    let at = edition(id, until_ms);
+    let has_group = context.get(&EDITIONS, &Position(at)).is_some_and(|found| found.total.is_group());
+    ensure(has_group && until_ms <= context.time.0, Error::NoReport)?;
+    let key = Position(at | u128::from(buyer.id));
+    let paid = match context.get(&LICENCES, &key) {
+        Some((owned, _)) if owned >= detail => return Ok(()),
+        known => known.map_or(0, |(_, paid)| paid),
+    };
+    let price = prices.of(detail).saturating_sub(paid);
+    ensure(price <= limit, Error::TermsChanged)?;
+    context.put(&LICENCES, &key, &(detail, add(paid, price)?));
+    let payer = context.sender;
+    let fee = share(context, price, &FEE);
+    let proceeds = price.saturating_sub(fee);
+    pay(context, &payer, seller, point(context)?, proceeds)?;
+    pay_income(context, &payer, None, fee)?;
+    growth::book(
+        context,
+        [(*seller, Heading::ReportsSold, proceeds), (buyer.account, Heading::ReportsBought, price)],
+    )?;
+    growth::count_fee(context, *seller, Some(buyer.account), fee)
+}
+
+fn id_of(state: Reader<'_>, account: &AccountId) -> Read<u32> {
+    Ok(state.get(&MEMBERS, account)?.map_or(0, |member| member.id))
+}
+
+pub(super) fn list(state: Reader<'_>) -> Read<Vec<DataProvider>> {
+    let mut active = Vec::new();
+    for provider in page(state, &PROVIDERS, 0..=u128::MAX, PAGE)? {
+        active.extend(admitted(&state, &provider.account)?.map(|_| provider));
+    }
+    Ok(active)
+}
+
+fn bought(state: Reader<'_>, edition: u128, member: &AccountId) -> Read<Option<Detail>> {
+    Ok(state
+        .get(&LICENCES, &Position(edition | u128::from(id_of(state, member)?)))?
+        .map(|(detail, _)| detail))
+}
+
+pub(super) fn reports(
+    state: Reader<'_>,
+    provider: &AccountId,
+    member: &AccountId,
+    at_ms: u64,
+) -> Read<Vec<ProviderReport>> {
+    let id = id_of(state, provider)?;
+    let all = state.scan(&EDITIONS, edition(id, at_ms)..=edition(id, 0), MAX_EDITIONS)?;
+    let report = |(at, Edition { from_ms, until_ms, .. }): (Position, Edition)| {
+        Ok(ProviderReport { from_ms, until_ms, bought: bought(state, at.0, member)? })
+    };
+    all.into_iter().filter(|(_, found)| found.total.is_group()).map(report).collect()
+}
+
+/// Sales by category and product. A 0 stands for all others.
+type Cells = BTreeMap<(u64, u32), Turnover>;
+
+fn two_digits(figure: u64) -> u64 {
+    let step = 10u64.pow(figure.max(10).ilog10().saturating_sub(1));
+    figure.saturating_add(step / 2).checked_div(step).unwrap_or(0).saturating_mul(step)
+}
+
+/// Sums the cells that have the same new key.
+fn regroup(cells: Cells, key: impl Fn((u64, u32), &Turnover) -> (u64, u32)) -> Cells {
+    let mut sums = Cells::new();
+    cells.iter().for_each(|(old, cell)| sums.entry(key(*old, cell)).or_default().add(cell));
+    sums
+}
+
+/// Returns a report's rows with the highest sales first, or `None` if the member has not bought this level.
+pub(super) fn read(
+    state: Reader<'_>,
+    provider: &AccountId,
+    member: &AccountId,
+    until_ms: u64,
+    detail: Detail,
+) -> Read<Option<Vec<ReportRow>>> {
+    let at = edition(id_of(state, provider)?, until_ms);
+    if bought(state, at, member)? < Some(detail) || state.get(&EDITIONS, &Position(at))?.is_none() {
+        return Ok(None);
+    }
+    let tallies = state.scan(&TALLIES, within(at), MAX_PRODUCTS.saturating_add(1) as usize)?;
+    let mut cells =
+        Cells::from_iter(tallies.into_iter().map(|(key, tally)| ((tally.category, key.0 as u32), tally)));
+    cells = regroup(cells, |key, cell| if cell.is_group() { key } else { (key.0, 0) });
+    cells = regroup(cells, |key, cell| if cell.is_group() { key } else { (0, 0) });
+    cells.retain(|_, cell| cell.is_group());
+    // Exact figures could be subtracted from those of a market report.
+    cells
+        .values_mut()
+        .flat_map(|cell| [&mut cell.units, &mut cell.sales])
+        .for_each(|figure| *figure = two_digits(*figure));
+    cells = regroup(cells, |key, _| match detail {
+        Detail::Market => (0, 0),
+        Detail::Category => (key.0, 0),
+        Detail::Product => key,
+    });
+    let mut rows = Vec::new();
+    for ((category, product), Turnover { units, sales, .. }) in cells {
+        let category = state.get(&CATEGORIES, &Position(category.into()))?.map(|found| found.name);
+        let product = state.get(&PRODUCTS, &Position(product.into()))?.map(|found| found.details.name);
+        rows.push(ReportRow { category, product, units, sales });
+    }
+    rows.sort_by_key(|row| std::cmp::Reverse(row.sales));
+    Ok(Some(rows))
+}
