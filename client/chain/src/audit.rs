@@ -4,6 +4,7 @@ use std::ops::RangeInclusive;
 
 use schemars::JsonSchema;
 use serde::Serialize;
+use wmall_archive::StoredBlock;
 use wmall_chain_api::{ChainApiClient, Hex};
 use wmall_client_light::{ChainError, failed};
 use wmall_client_store::Progress;
@@ -80,6 +81,27 @@ impl ChainClient {
         }
         sum.last = before.map(|hash| hash.into());
         Ok(sum)
+    }
+
+    /// Downloads and verifies blocks in order, and passes each to `visit` until that returns false. The token must be an
+    /// auditor's.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::audit`].
+    pub async fn each_block(
+        &self,
+        heights: RangeInclusive<u64>,
+        mut visit: impl FnMut(StoredBlock) -> Result<bool, ChainError>,
+    ) -> Result<(), ChainError> {
+        let client = self.network.final_up_to(*heights.end()).await?;
+        let mut light = None;
+        for height in heights {
+            if !visit(self.network.proven_block(&client, height, &mut light).await?.block)? {
+                break;
+            }
+        }
+        Ok(())
     }
 
     /// Has a validator check the modules' invariants on its final state, and returns the first one that is broken. The

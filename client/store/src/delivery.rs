@@ -77,6 +77,22 @@ impl AddressFile {
         }
         Ok(Self { buyer, bucket: delivery.bucket().into(), bytes })
     }
+
+    /// Returns the ciphertext.
+    pub fn bytes(&self) -> &[u8] {
+        &self.bytes
+    }
+
+    /// Decrypts the address with any of a shop's secrets.
+    ///
+    /// # Errors
+    ///
+    /// `Denied` if none of them opens it.
+    pub fn open(&self, secrets: &[AddressSecret]) -> Result<String, ClientError> {
+        let hint = "use the key that had opened the shop when the order was placed, or its file from `wmall mall secret`";
+        let text = secrets.iter().find_map(|secret| open(&self.bytes, &self.buyer, secret));
+        text.ok_or_else(|| error(ErrorCode::Denied, "this secret does not open the address", hint))
+    }
 }
 
 impl Citation for AddressFile {
@@ -128,6 +144,15 @@ impl Client {
         order: &impl Citing,
         secrets: &[AddressSecret],
     ) -> Result<Option<String>, ClientError> {
+        self.sealed_address(order).await?.map(|file| file.open(secrets)).transpose()
+    }
+
+    /// Like [`Self::address`], without decrypting.
+    ///
+    /// # Errors
+    ///
+    /// `Corrupt` if the object is not the one that the order cites.
+    pub async fn sealed_address(&self, order: &impl Citing) -> Result<Option<AddressFile>, ClientError> {
         let Some((buyer, delivery)) = order.citation() else { return Ok(None) };
         let (bucket, name) = object(&buyer, delivery)?;
         let bytes =
@@ -142,12 +167,7 @@ impl Client {
                 "reject the order",
             ));
         }
-        let hint = "use the key that had opened the shop when the order was placed, or its file from `wmall mall secret`";
-        secrets
-            .iter()
-            .find_map(|secret| open(&bytes, &buyer, secret))
-            .map(Some)
-            .ok_or_else(|| error(ErrorCode::Denied, "this secret does not open the address", hint))
+        Ok(Some(AddressFile { buyer, bucket: delivery.bucket().into(), bytes }))
     }
 
     /// Deletes an address. Returns false if it was not stored. Only the `admin` scope can purge, so for other callers

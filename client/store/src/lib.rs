@@ -11,6 +11,7 @@ mod combiner;
 mod config;
 mod delivery;
 mod deprecated;
+mod document;
 mod error;
 mod gateway;
 mod get;

@@ -23,6 +23,7 @@ mod repeats;
 mod report;
 mod rows;
 mod sale;
+mod terms;
 #[cfg(test)]
 mod tests;
 mod text;
@@ -45,5 +46,6 @@ pub use profile::{Lines, Profile};
 pub use report::{Day, Grouping, SalesReport, SalesRow};
 pub use rows::Columns;
 pub use sale::member_number;
+pub use terms::{Moment, parse_discount};
 pub use text::FileOptions;
 pub use till::Till;

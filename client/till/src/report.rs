@@ -7,7 +7,7 @@ use std::str::FromStr;
 use schemars::JsonSchema;
 use serde::Serialize;
 use wmall_chain_api::show_amount;
-use wmall_chain_runtime::mall::{Query, WholeOrder};
+use wmall_chain_runtime::mall::OrderDetails;
 use wmall_chain_runtime::point::POINT_DECIMALS;
 use wmall_client::{ChainClient, ChainError};
 use wmall_ledger::AccountId;
@@ -27,6 +27,11 @@ impl Day {
     /// Returns the day of a time.
     pub fn of(ms: u64) -> Self {
         Self(ms / DAY_MS)
+    }
+
+    /// Returns the start of the day, in milliseconds since the Unix epoch.
+    fn start_ms(self) -> u64 {
+        self.0 * DAY_MS
     }
 
     /// Returns the days between two optional ends. By default they are the 30 days up to the one of `now_ms`.
@@ -82,7 +87,7 @@ impl FromStr for Grouping {
 pub struct SalesRow {
     /// The day on which the orders closed. Empty in a report by product.
     pub day: String,
-    /// The variant. Empty in a report by day, and for the refunds that arbiters have ruled.
+    /// The variant. Empty in a report by day, for delivery fees, and for the refunds that arbiters have ruled.
     pub sku: String,
     /// The current name of its product.
     pub name: String,
@@ -90,7 +95,7 @@ pub struct SalesRow {
     pub quantity: u64,
     /// The units returned.
     pub returned: u64,
-    /// What buyers paid.
+    /// What buyers paid, after coupons.
     #[serde(with = "Decimal")]
     pub sales: u64,
     /// What they got back.
@@ -133,6 +138,34 @@ fn add<const N: usize>(sums: [&mut u64; N], amounts: [u64; N]) {
     sums.into_iter().zip(amounts).for_each(|(sum, amount)| *sum = sum.saturating_add(amount));
 }
 
+/// By day, SKU, and the label of a row without a SKU.
+type Rows = BTreeMap<(String, String, &'static str), SalesRow>;
+
+/// Divides an order into parts, each with its SKU or label, its product's name, and the four amounts of a row.
+fn parts<'a>(
+    sale: &'a OrderDetails,
+    names: &'a BTreeMap<u32, String>,
+) -> Vec<(&'a str, &'static str, Option<&'a String>, [u64; 4])> {
+    let charges = sale.charges();
+    let paid = charges.shares(&sale.lines, |line| line.quantity);
+    let refunded = charges.shares(&sale.lines, |line| line.returned);
+    let of_delivery = if sale.lines.iter().all(|line| line.kept() == 0) { charges.delivery_fee } else { 0 };
+    let ruled = refunded.iter().copied().chain([of_delivery]).fold(sale.order.refunded, u64::saturating_sub);
+    let lines = sale.lines.iter().zip(paid).zip(refunded).map(|((line, paid), refunded)| {
+        (
+            line.sku.as_str(),
+            "",
+            names.get(&line.product),
+            [line.quantity.into(), line.returned.into(), paid, refunded],
+        )
+    });
+    let others = [
+        ("", "Delivery fees", None, [0, 0, charges.delivery_fee, of_delivery]),
+        ("", "Refunds by arbiters", None, [0, 0, 0, ruled]),
+    ];
+    lines.chain(others).filter(|(.., amounts)| *amounts != [0; 4]).collect()
+}
+
 impl SalesReport {
     /// Reads a report from the validators, unverified.
     ///
@@ -149,51 +182,34 @@ impl SalesReport {
         let names = BTreeMap::from_iter(
             products.into_iter().map(|offer| (offer.product.id, offer.product.details.name)),
         );
-        let (mut report, mut rows) = (Self::default(), BTreeMap::<(String, String), SalesRow>::new());
-        let (mut from_ms, mut from_order, until_ms) =
-            (days.start().0 * DAY_MS, 0, (days.end().0 + 1) * DAY_MS);
-        while report.orders <= MAX_ORDERS && rows.len() <= MAX_ROWS {
-            let page: Vec<WholeOrder> =
-                chain.mall(Query::Sales { merchant, from_ms, from_order, until_ms }).await?;
-            if page.is_empty() {
-                report.rows =
-                    rows.into_iter().map(|((day, sku), row)| SalesRow { day, sku, ..row }).collect();
-                return Ok(report);
+        let mut report = Self::default();
+        let mut rows = Rows::new();
+        let mut fits = true;
+        let range_ms = days.start().start_ms()..days.end().start_ms() + DAY_MS;
+        let visit = |closed_ms, sale: OrderDetails| {
+            let day = if by == Grouping::Product { String::new() } else { Day::of(closed_ms).to_string() };
+            let order = &sale.order;
+            let [fee, commission, proceeds] =
+                order.payout.map_or([0; 3], |paid| [paid.fee, paid.commission, paid.proceeds]);
+            let Self { orders, sales, refunds, fee: fees, commissions, proceeds: paid, .. } = &mut report;
+            add(
+                [orders, sales, refunds, fees, commissions, paid],
+                [1, order.total, order.refunded, fee, commission, proceeds],
+            );
+            for (sku, label, name, amounts) in parts(&sale, &names) {
+                let (sku, label) = if by == Grouping::Day { ("", "") } else { (sku, label) };
+                let row = rows.entry((day.clone(), sku.into(), label)).or_default();
+                row.name = name.map_or(label, String::as_str).into();
+                add([&mut row.quantity, &mut row.returned, &mut row.sales, &mut row.refunds], amounts);
             }
-            for WholeOrder { order, lines } in page {
-                (from_ms, from_order) =
-                    (order.history.last().map_or(until_ms, |last| last.at_ms), order.id.saturating_add(1));
-                let day = if by == Grouping::Product { String::new() } else { Day::of(from_ms).to_string() };
-                let [fee, commission, proceeds] =
-                    order.payout.map_or([0; 3], |paid| [paid.fee, paid.commission, paid.proceeds]);
-                let Self { orders, sales, refunds, fee: fees, commissions, proceeds: paid, .. } = &mut report;
-                add(
-                    [orders, sales, refunds, fees, commissions, paid],
-                    [1, order.total, order.refunded, fee, commission, proceeds],
-                );
-                let mut ruled = order.refunded;
-                for line in lines {
-                    let sku = if by == Grouping::Day { String::new() } else { line.sku.clone() };
-                    let SalesRow { name, quantity, returned, sales, refunds, .. } =
-                        rows.entry((day.clone(), sku)).or_default();
-                    *name = names.get(&line.product).cloned().unwrap_or_default();
-                    let amounts = [
-                        line.quantity.into(),
-                        line.returned.into(),
-                        line.value(line.quantity),
-                        line.value(line.returned),
-                    ];
-                    add([quantity, returned, sales, refunds], amounts);
-                    ruled = ruled.saturating_sub(line.value(line.returned));
-                }
-                if ruled > 0 {
-                    let row = rows.entry((day, String::new())).or_default();
-                    row.name = if by == Grouping::Day { "" } else { "Refunds by arbiters" }.into();
-                    add([&mut row.refunds], [ruled]);
-                }
-            }
-        }
-        Err(ChainError::Refused("a report has at most a million orders and rows; choose fewer days".into()))
+            fits = report.orders <= MAX_ORDERS && rows.len() <= MAX_ROWS;
+            fits
+        };
+        chain.each_sale(merchant, range_ms, 0, visit).await?;
+        report.rows = rows.into_iter().map(|((day, sku, _), row)| SalesRow { day, sku, ..row }).collect();
+        fits.then_some(report).ok_or_else(|| {
+            ChainError::Refused("a report has at most a million orders and rows; choose fewer days".into())
+        })
     }
 
     /// Returns the rows as a CSV file for spreadsheets, with amounts in POINT.

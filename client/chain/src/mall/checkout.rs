@@ -1,6 +1,6 @@
 //! Turns a buyer's choices into a purchase.
 
-use wmall_chain_runtime::mall::{Conversion, Purchase, Shop, Units};
+use wmall_chain_runtime::mall::{Act, Charges, Choices, Conversion, Fulfilment, Purchase, Shop, Units};
 use wmall_client_light::ChainError;
 use wmall_client_store::ClientError;
 use wmall_ledger::AccountId;
@@ -31,31 +31,53 @@ pub struct Checkout {
     pub referrer: Option<AccountId>,
     /// The buyer's id for the order, which makes it safe to repeat.
     pub reference: String,
+    /// The delivery method and the coupon.
+    pub choices: Choices,
 }
 
 /// A purchase at the current prices and rates.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct PricedOrder {
-    /// The content of the action `Place`.
+    /// The goods and the limits. [`Self::action`] adds the delivery method and the coupon.
     pub purchase: Purchase,
     /// The shop, proven.
     pub shop: Shop,
     /// Whether the reference has been used, so that sending the purchase only finds the first result.
     pub is_repeat: bool,
+    /// The parts of the total. `None` for a repeat, before protocol 4, and if the ledger would reject the choices.
+    pub charges: Option<Charges>,
+    choices: Choices,
     buyer: AccountId,
 }
 
 impl PricedOrder {
-    /// Encrypts an address to the shop, unless the order is a repeat. Store the result once the purchase is planned,
+    /// Returns the action that places the order.
+    pub fn action(&self) -> Act {
+        let purchase = self.purchase.clone().into();
+        if self.choices == Choices::default() {
+            Act::Place(purchase)
+        } else {
+            Act::Checkout { purchase, choices: self.choices.clone() }
+        }
+    }
+
+    /// Whether the order is neither picked up, nor only for services.
+    pub fn is_shipped(&self) -> bool {
+        self.charges.as_ref().is_none_or(|charges| charges.fulfilment == Fulfilment::Shipping)
+    }
+
+    /// Encrypts an address to the shop, unless the order is a repeat or is not shipped.
+    /// Store the result once the purchase is planned,
     /// and before it is sent.
     ///
     /// # Errors
     ///
     /// As [`SealedAddress::new`].
     pub fn deliver_to(&mut self, address: &str) -> Result<Option<SealedAddress>, ClientError> {
-        let sealed =
-            (!self.is_repeat).then(|| SealedAddress::new(&self.shop, self.buyer, address)).transpose()?;
+        let sealed = (!self.is_repeat && self.is_shipped())
+            .then(|| SealedAddress::new(&self.shop, self.buyer, address))
+            .transpose()?;
         self.purchase.address = sealed.as_ref().map(|sealed| sealed.delivery().digest);
         Ok(sealed)
     }
@@ -73,7 +95,8 @@ impl ChainClient {
         shop: Shop,
         checkout: Checkout,
     ) -> Result<PricedOrder, ChainError> {
-        let Checkout { lines, max_total, pay_with, referrer, reference } = checkout;
+        let Checkout { lines, max_total, pay_with, referrer, reference, choices } = checkout;
+        let mut charges = None;
         let merchant = shop.merchant;
         let is_repeat = !reference.is_empty() && self.reference(&buyer, &reference).await?.is_some();
         let mut purchase = Purchase {
@@ -88,7 +111,8 @@ impl ChainClient {
         };
         // The goods of a repeat may be off sale by now. The ledger compares only the lines.
         if !is_repeat {
-            let priced = self.draft_purchase(merchant, purchase.lines.clone()).await?;
+            let (priced, quoted) = self.draft_with(merchant, purchase.lines.clone(), choices.clone()).await?;
+            charges = quoted;
             purchase.max_total = max_total.unwrap_or(priced.max_total);
             purchase.min_return_days = priced.min_return_days;
             let mut unpaid = priced.max_total;
@@ -103,7 +127,7 @@ impl ChainClient {
                 purchase.convert.push(Conversion { merchant, units, limit });
             }
         }
-        Ok(PricedOrder { purchase, shop, is_repeat, buyer })
+        Ok(PricedOrder { purchase, shop, is_repeat, charges, choices, buyer })
     }
 
     /// Returns how many of a merchant's points yield `total`, or all that the buyer has.

@@ -3,3 +3,4 @@
 pub(crate) mod checkout;
 pub(crate) mod delivery;
 pub(crate) mod orders;
+mod selling;

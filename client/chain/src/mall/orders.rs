@@ -5,8 +5,8 @@ use serde_json::json;
 use wmall_base::clock::now_ms;
 use wmall_chain_api::KeyFile;
 use wmall_chain_runtime::mall::{
-    Act, Event, LINES, MAX_LINES, ORDERS, Offer, OfferedVariant, OrderState, Purchase, Query, SHOPS, Shop,
-    Step, Units, WholeOrder,
+    Act, Charges, Choices, Event, LINES, MAX_LINES, ORDERS, Offer, OfferedVariant, OrderState, Purchase,
+    Query, SHOPS, Shop, Step, Units, WholeOrder,
 };
 use wmall_client_light::ChainError;
 use wmall_ledger::{AccountId, Position, Receipt};
@@ -111,6 +111,16 @@ impl ChainClient {
         merchant: AccountId,
         lines: Vec<Units>,
     ) -> Result<Purchase, ChainError> {
+        Ok(self.draft_with(merchant, lines, Choices::default()).await?.0)
+    }
+
+    /// There are no charges before protocol 4, or if the ledger would reject the choices. Planning then gives the reason.
+    pub(super) async fn draft_with(
+        &self,
+        merchant: AccountId,
+        lines: Vec<Units>,
+        choices: Choices,
+    ) -> Result<(Purchase, Option<Charges>), ChainError> {
         if lines.len() > MAX_LINES {
             return Err(ChainError::Refused(format!("an order has at most {MAX_LINES} lines; split it")));
         }
@@ -129,17 +139,22 @@ impl ChainClient {
             max_total = max_total.saturating_add(variant.price.saturating_mul((*quantity).into()));
             min_return_days = min_return_days.min(variant.return_days);
         }
-        let (convert, reference) = Default::default();
-        Ok(Purchase {
+        let mut charges = None;
+        if self.protocol().await? >= 4 {
+            charges = self.quote_order(merchant, lines.clone(), choices).await?.ok();
+            max_total = charges.as_ref().map_or(max_total, Charges::total);
+        }
+        let purchase = Purchase {
             merchant,
             lines,
             max_total,
             min_return_days,
-            convert,
+            convert: Vec::new(),
             address: None,
             referrer: None,
-            reference,
-        })
+            reference: String::new(),
+        };
+        Ok((purchase, charges))
     }
 
     /// Executes an action of the mall, and returns its proven receipt. If its reference was used before, this is the

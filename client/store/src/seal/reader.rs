@@ -110,6 +110,11 @@ impl ReaderKey {
         Self(blake3::derive_key("wmall 2026 reader key v1", &key.seed()))
     }
 
+    /// Returns the key that opens what is sealed to a shop's address key.
+    pub fn of_shop(secret: &wmall_chain_base::AddressSecret) -> Self {
+        Self(secret.bytes())
+    }
+
     /// Converts a validator's ed25519 key, so that its public key is enough to encrypt to it.
     pub fn of_validator(key: &KeyFile) -> Self {
         let hash = digest(&SHA512, &key.seed());

@@ -1,0 +1,123 @@
+//! Reads what protocol 4 adds to the mall: policies, charges, rewards and statements.
+
+use serde_json::json;
+use wmall_base::clock::now_ms;
+use wmall_chain_runtime::growth::{self, Contributor, GrowthOverview};
+use wmall_chain_runtime::mall::{
+    CHARGES, Charges, Choices, OrderDetails, OrderQuote, POLICIES, Policy, Pricing, Query, Units, WholeOrder,
+};
+use wmall_client_light::ChainError;
+use wmall_ledger::{AccountId, Position};
+
+use crate::ChainClient;
+use crate::planner::error::Rejection;
+
+impl ChainClient {
+    /// Returns a shop's newest policy, proven. To change it, send it back in the action `SetPolicy`.
+    ///
+    /// # Errors
+    ///
+    /// Only the [common errors](ChainClient#errors).
+    pub async fn shop_policy(&self, merchant: &AccountId) -> Result<Policy, ChainError> {
+        if self.protocol().await? < 4 {
+            return Ok(Policy::default());
+        }
+        Ok(self.latest_entry(&POLICIES, merchant).await?.unwrap_or_default())
+    }
+
+    /// Returns the list and sale prices of up to 1,400 variants, unverified. An unlisted variant has none, and neither has
+    /// any before protocol 4.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::query_as`].
+    pub async fn pricing(
+        &self,
+        merchant: AccountId,
+        skus: Vec<String>,
+    ) -> Result<Vec<Option<Pricing>>, ChainError> {
+        if self.protocol().await? < 4 {
+            Ok(vec![None; skus.len()])
+        } else {
+            self.mall(Query::Pricing { merchant, skus }).await
+        }
+    }
+
+    /// Like [`Self::mall_order`], with the parts of the order's total.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::mall_order`].
+    pub async fn order_details(&self, id: u64) -> Result<OrderDetails, ChainError> {
+        let WholeOrder { order, lines } = self.mall_order(id).await?;
+        let has_charges = self.protocol().await? >= 4;
+        let charges =
+            if has_charges { self.table_entry(&CHARGES, &Position(id.into())).await? } else { None };
+        Ok(OrderDetails { order, lines, charges })
+    }
+
+    /// Returns what an order would cost now, or why its method or coupon would be rejected, unverified. Needs protocol 4.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::query_as`].
+    pub async fn quote_order(
+        &self,
+        merchant: AccountId,
+        lines: Vec<Units>,
+        choices: Choices,
+    ) -> Result<Result<Charges, Rejection>, ChainError> {
+        Ok(match self.mall(Query::Quote { merchant, lines, choices, at_ms: now_ms() }).await? {
+            OrderQuote::Charges(charges) => Ok(charges),
+            OrderQuote::Rejected { code, details } => Err(Rejection { details, ..Rejection::of(code) }),
+        })
+    }
+
+    /// Passes the orders of a shop that closed in a time range to `visit`, in order of closing, until that returns false.
+    /// Of those that closed at the start, only numbers from `from_order` on count. They are unverified.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::query_as`].
+    pub async fn each_sale(
+        &self,
+        merchant: AccountId,
+        mut range_ms: std::ops::Range<u64>,
+        mut from_order: u64,
+        mut visit: impl FnMut(u64, OrderDetails) -> bool,
+    ) -> Result<(), ChainError> {
+        loop {
+            let query =
+                Query::Sales { merchant, from_ms: range_ms.start, from_order, until_ms: range_ms.end };
+            let page: Vec<OrderDetails> = self.mall(query).await?;
+            if page.is_empty() {
+                return Ok(());
+            }
+            for sale in page {
+                range_ms.start = sale.order.history.last().map_or(range_ms.end, |last| last.at_ms);
+                from_order = sale.order.id.saturating_add(1);
+                if !visit(range_ms.start, sale) {
+                    return Ok(());
+                }
+            }
+        }
+    }
+
+    /// Returns the campaign of rewards in WMALL and its funds, unverified.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::query_as`].
+    pub async fn growth(&self) -> Result<GrowthOverview, ChainError> {
+        self.query_as("growth", json!(growth::Query::Overview { at_ms: now_ms() })).await
+    }
+
+    /// Returns an account's invitations, rewards in WMALL and monthly statements, unverified.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::query_as`].
+    pub async fn contributor(&self, account: AccountId) -> Result<Contributor, ChainError> {
+        self.query_as("growth", json!(growth::Query::Account(account))).await
+    }
+}

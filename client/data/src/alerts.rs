@@ -1,0 +1,198 @@
+//! Finds unusual activity of staff and unusual refunds in daily sums.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::Serialize;
+use wmall_chain_runtime::mall::{Order, OrderState};
+use wmall_chain_runtime::points::{Change, Customer};
+use wmall_ledger::json::Decimal;
+use wmall_ledger::{AccountId, DAY_MS};
+
+/// The days that are checked, and the days before each that show what is usual.
+pub(crate) const CHECKED_DAYS: u64 = 7;
+pub(crate) const USUAL_DAYS: u64 = 28;
+const MIN_SAMPLES: usize = 5;
+
+/// What is unusual.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum AlertKind {
+    /// The units of points that a key awarded on a day.
+    HighAwards,
+    /// The units of points that a key took back.
+    HighReversals,
+    /// The units of points that a key redeemed for member numbers.
+    HighRedemptions,
+    /// The units of points that a member of staff awarded to its own account.
+    AwardToSelf,
+    /// The units of stock that a key wrote off.
+    HighWriteOffs,
+    /// The units of POINT that the shop refunded for shipped orders.
+    HighRefunds,
+    /// The number of a buyer's shipped orders with a refund, if these are at least three and most of its orders.
+    RepeatedRefunds,
+}
+
+impl AlertKind {
+    /// Returns the decimals of an alert's figures, given those of the merchant's points.
+    pub fn decimals(self, of_points: u8) -> u8 {
+        match self {
+            Self::HighRefunds => wmall_chain_runtime::point::POINT_DECIMALS,
+            Self::HighWriteOffs | Self::RepeatedRefunds => 0,
+            _ => of_points,
+        }
+    }
+}
+
+/// Something to look into.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
+#[schemars(rename = "ShopAlert")]
+#[non_exhaustive]
+pub struct Alert {
+    /// The start of the UTC day, in milliseconds since the Unix epoch.
+    pub day_ms: u64,
+    /// What is unusual. It also gives the unit.
+    pub kind: AlertKind,
+    /// The key, the shop or the buyer.
+    pub account: AccountId,
+    /// The day's figure.
+    #[serde(with = "Decimal")]
+    pub value: u64,
+    /// The median of the earlier days, or 0 if there is none.
+    #[serde(with = "Decimal")]
+    pub usual: u64,
+}
+
+#[derive(Default)]
+pub(crate) struct Activity {
+    /// By kind, day and account.
+    sums: BTreeMap<(AlertKind, u64, AccountId), u64>,
+    /// Each buyer's shipped orders, those with a refund, and the day of the last refund.
+    buyers: BTreeMap<AccountId, [u64; 3]>,
+    /// The totals of the shipped orders.
+    totals: Vec<u64>,
+}
+
+fn median(mut all: Vec<u64>) -> u64 {
+    all.sort_unstable();
+    all.get(all.len() / 2).copied().unwrap_or(0)
+}
+
+impl Activity {
+    pub(crate) fn add(&mut self, kind: AlertKind, at_ms: u64, account: AccountId, units: u64) {
+        let sum = self.sums.entry((kind, at_ms / DAY_MS, account)).or_default();
+        *sum = sum.saturating_add(units);
+    }
+
+    pub(crate) fn add_entry(&mut self, at_ms: u64, sender: AccountId, change: &Change, units: u64) {
+        let kind = match change {
+            Change::Award { customer: Customer::Account(to), .. } if *to == sender => AlertKind::AwardToSelf,
+            Change::Award { .. } => AlertKind::HighAwards,
+            Change::Redeem { .. } => AlertKind::HighRedemptions,
+            _ => AlertKind::HighReversals,
+        };
+        self.add(kind, at_ms, sender, units);
+    }
+
+    /// An order's refunds count on the day on which its last return or dispute ended.
+    pub(crate) fn add_order(&mut self, order: &Order) {
+        if order.entered_ms(OrderState::Shipped).is_none() {
+            return;
+        }
+        let ended = order
+            .history
+            .windows(2)
+            .rfind(|pair| matches!(pair[0].state, OrderState::Returning | OrderState::Disputed));
+        let at_ms = ended
+            .filter(|_| order.kept() > 0)
+            .unwrap_or(&order.history)
+            .last()
+            .map_or(0, |change| change.at_ms);
+        self.totals.push(order.total);
+        let [shipped, refunded, day] = self.buyers.entry(order.buyer).or_default();
+        *shipped += 1;
+        if order.refunded > 0 {
+            *refunded += 1;
+            *day = (at_ms / DAY_MS).max(*day);
+            self.add(AlertKind::HighRefunds, at_ms, order.merchant, order.refunded);
+        }
+    }
+
+    /// Returns the account's earlier sums, or if those are too few, the earlier sums of all accounts.
+    fn samples(&self, kind: AlertKind, day: u64, account: AccountId) -> Option<Vec<u64>> {
+        let start = |day| (kind, day, AccountId([0; 32]));
+        let earlier = self.sums.range(start(day.saturating_sub(USUAL_DAYS))..start(day));
+        let own = earlier.clone().filter(|((.., other), _)| *other == account).map(|(_, sum)| *sum).collect();
+        [own, earlier.map(|(_, sum)| *sum).collect()]
+            .into_iter()
+            .find(|all: &Vec<u64>| all.len() >= MIN_SAMPLES)
+    }
+
+    /// Returns what is usual, if a sum is unusual.
+    fn exceeded(&self, kind: AlertKind, day: u64, account: AccountId, value: u64) -> Option<u64> {
+        let Some(samples) = self.samples(kind, day, account).filter(|_| kind != AlertKind::AwardToSelf)
+        else {
+            // Rare activity has no usual level of its own.
+            let limit = match kind {
+                AlertKind::AwardToSelf => 0,
+                AlertKind::HighRefunds => median(self.totals.clone()).saturating_mul(3),
+                AlertKind::HighReversals => median(self.samples(AlertKind::HighAwards, day, account)?),
+                _ => return None,
+            };
+            return (value > limit).then_some(0);
+        };
+        let usual = median(samples.clone());
+        let spread = median(samples.iter().map(|sum| sum.abs_diff(usual)).collect());
+        (value > usual.saturating_mul(3).max(usual.saturating_add(spread.saturating_mul(6)))).then_some(usual)
+    }
+
+    /// Returns the alerts of the last week, newest first.
+    pub(crate) fn alerts(&self, now_ms: u64) -> Vec<Alert> {
+        let is_recent = |day: u64| day + CHECKED_DAYS > now_ms / DAY_MS;
+        let high = self.sums.iter().filter(|((_, day, _), _)| is_recent(*day)).filter_map(
+            |(&(kind, day, account), &value)| {
+                Some(Alert {
+                    day_ms: day * DAY_MS,
+                    kind,
+                    account,
+                    value,
+                    usual: self.exceeded(kind, day, account, value)?,
+                })
+            },
+        );
+        let repeated = self.buyers.iter().filter_map(|(&account, &[shipped, value, day])| {
+            let alert =
+                Alert { day_ms: day * DAY_MS, kind: AlertKind::RepeatedRefunds, account, value, usual: 0 };
+            (value >= 3 && 2 * value > shipped && is_recent(day)).then_some(alert)
+        });
+        let mut all = Vec::from_iter(high.chain(repeated));
+        all.sort_by_key(|alert| std::cmp::Reverse(alert.day_ms));
+        all
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_spike_alerts_but_a_busy_till_does_not() {
+        let [quiet, busy, new] = [1, 2, 3].map(|byte| AccountId([byte; 32]));
+        let mut activity = Activity::default();
+        for day in 0..=30 {
+            activity.add(AlertKind::HighAwards, day * DAY_MS, quiet, 90 + day % 3 * 10);
+            activity.add(AlertKind::HighAwards, day * DAY_MS, busy, 1000 + day % 7 * 200);
+        }
+        assert_eq!(activity.alerts(30 * DAY_MS), []);
+        activity.add(AlertKind::HighAwards, 30 * DAY_MS, quiet, 300);
+        activity.add(AlertKind::HighAwards, 29 * DAY_MS, new, 50_000);
+        activity.add(AlertKind::HighReversals, 28 * DAY_MS, busy, 5000);
+        activity.add(AlertKind::HighReversals, 28 * DAY_MS, quiet, 20);
+        let found =
+            Vec::from_iter(activity.alerts(30 * DAY_MS).iter().map(|alert| (alert.account, alert.value)));
+        assert_eq!(found, [(quiet, 390), (new, 50_000), (busy, 5000)]);
+        assert_eq!(activity.alerts(37 * DAY_MS), []);
+    }
+}

@@ -1,0 +1,27 @@
+//! Why an export fails.
+
+use wmall_client::{ChainError, ClientError};
+
+/// Why an export stopped. Running it again continues without gaps or duplicates.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum ExportError {
+    /// The chain cannot be read.
+    #[error(transparent)]
+    Chain(#[from] ChainError),
+    /// The bucket cannot be read or written.
+    #[error(transparent)]
+    Store(#[from] ClientError),
+    /// The directory cannot be read or written.
+    #[error("cannot use the directory: {0}")]
+    Local(#[from] std::io::Error),
+    /// Another export is writing to the destination.
+    #[error("another export is writing to this destination")]
+    Busy,
+    /// The destination has something else.
+    #[error("the destination has other files, or the export of another chain or account")]
+    Foreign,
+    /// The rows of an interrupted part are no longer all available.
+    #[error("the validator no longer has all rows of the part that was interrupted")]
+    Incomplete,
+}

@@ -1,0 +1,121 @@
+//! The lists that an export reads, each in an order that only grows at its end.
+
+use std::collections::HashMap;
+
+use wmall_chain_api::{PlaceView, Subject};
+use wmall_client::{ChainClient, ChainError};
+use wmall_ledger::{AccountId, Transaction, decode, read_batch};
+
+use super::tables::Tables;
+
+/// A part ends once it has this size.
+const PART_BYTES: usize = 8 << 20;
+
+/// A height with an index, or a time with an order's number.
+pub(super) type Mark = [u64; 2];
+
+pub(super) enum Source {
+    Blocks,
+    History(&'static str, Subject),
+    Sales(AccountId),
+}
+
+/// The rows from one mark up to another.
+pub(super) struct Part {
+    pub(super) tables: Tables,
+    pub(super) end: Mark,
+}
+
+impl Part {
+    pub(super) fn is_full(&self) -> bool {
+        self.tables.bytes() >= PART_BYTES
+    }
+}
+
+impl Source {
+    pub(super) fn name(&self) -> String {
+        match self {
+            Self::Blocks => "blocks".into(),
+            Self::History(name, _) => (*name).into(),
+            Self::Sales(merchant) => format!("shop-{:.32}", merchant.to_string()),
+        }
+    }
+
+    /// Reads from `from` until before `until`. Unless the part `is_fixed`, it can end earlier, when it is full.
+    pub(super) async fn read(
+        &self,
+        chain: &ChainClient,
+        from: Mark,
+        until: Mark,
+        is_fixed: bool,
+    ) -> Result<Part, ChainError> {
+        let mut part = Part { tables: Tables::default(), end: from };
+        let goes_on = |part: &Part| part.end < until && (is_fixed || !part.is_full());
+        match self {
+            _ if from >= until => {}
+            Self::Blocks => {
+                let read = chain.each_block(from[0].max(1)..=until[0] - 1, |block| {
+                    let mut sent = HashMap::new();
+                    for batch in &block.batches {
+                        sent.extend(
+                            read_batch(&batch.payload)?
+                                .into_iter()
+                                .map(|one| (one.unsigned.id(), one.unsigned)),
+                        );
+                    }
+                    let height = block.header.sequence.0;
+                    for (index, receipt) in (0..).zip(&block.receipts) {
+                        part.tables.add_transaction(
+                            PlaceView { height, index },
+                            block.header.time.0,
+                            sent.get(&receipt.id),
+                            receipt,
+                        );
+                    }
+                    part.end = [height + 1, 0];
+                    Ok(goes_on(&part))
+                });
+                read.await?;
+            }
+            Self::History(_, subject) => {
+                let mark = |place: PlaceView| [place.height, place.index.into()];
+                while goes_on(&part) {
+                    let page = chain
+                        .history(
+                            subject.clone(),
+                            PlaceView { height: part.end[0], index: part.end[1] as u32 },
+                            100,
+                        )
+                        .await?;
+                    if mark(page.next) <= part.end {
+                        break;
+                    }
+                    for entry in page.entries.into_iter().filter(|entry| mark(entry.place) < until) {
+                        let receipt = decode(&entry.receipt.map(|bytes| bytes.0).unwrap_or_default())?;
+                        let bytes = &entry.transaction.0;
+                        let sent = (!bytes.is_empty()).then(|| decode::<Transaction>(bytes)).transpose()?;
+                        part.tables.add_transaction(
+                            entry.place,
+                            entry.time_ms,
+                            sent.as_ref().map(|sent| &sent.unsigned),
+                            &receipt,
+                        );
+                    }
+                    part.end = mark(page.next).min(until);
+                }
+            }
+            Self::Sales(merchant) => {
+                let read = chain.each_sale(*merchant, from[0]..until[0] + 1, from[1], |closed_ms, sale| {
+                    if [closed_ms, sale.order.id] >= until {
+                        return false;
+                    }
+                    part.tables.add_order(closed_ms, &sale);
+                    part.end = [closed_ms, sale.order.id + 1];
+                    goes_on(&part)
+                });
+                read.await?;
+            }
+        }
+        Ok(part)
+    }
+}

@@ -1,0 +1,80 @@
+//! The goods that are often bought together.
+
+use std::collections::HashMap;
+
+use crate::customers::Purchase;
+
+/// A pair is shown only if this many different buyers have had it in one order.
+const MIN_BUYERS: u32 = 5;
+/// A longer order says little about any pair, and its work is quadratic.
+const MAX_PRODUCTS: usize = 100;
+
+/// What has been learnt from a shop's orders.
+#[derive(Debug, Default)]
+pub struct BoughtTogether {
+    /// In order of their buyers.
+    purchases: Vec<Purchase>,
+    /// The indexes of the purchases that have each product.
+    with: HashMap<u32, Vec<u32>>,
+}
+
+impl BoughtTogether {
+    /// Indexes orders.
+    pub fn new(mut purchases: Vec<Purchase>) -> Self {
+        purchases.retain(|purchase| purchase.products.len() <= MAX_PRODUCTS);
+        purchases.sort_by_key(|purchase| purchase.buyer);
+        let mut with = HashMap::<u32, Vec<u32>>::new();
+        for (index, purchase) in (0..).zip(&mut purchases) {
+            purchase.products.sort_unstable();
+            purchase.products.dedup();
+            purchase.products.iter().for_each(|product| with.entry(*product).or_default().push(index));
+        }
+        Self { purchases, with }
+    }
+
+    /// Returns the result of [`Self::with`] for every product that has one.
+    pub fn lists(&self, count: usize) -> HashMap<u32, Vec<u32>> {
+        self.with
+            .keys()
+            .map(|id| (*id, self.with(*id, count)))
+            .filter(|(_, others)| !others.is_empty())
+            .collect()
+    }
+
+    /// Returns up to `count` other products. They rank by the buyers that ordered both together, divided by the square root
+    /// of the other product's orders, so that best sellers do not fill every list.
+    pub fn with(&self, product: u32, count: usize) -> Vec<u32> {
+        let mut pairs = HashMap::new();
+        for index in self.with.get(&product).into_iter().flatten() {
+            let Purchase { buyer, products, .. } = &self.purchases[*index as usize];
+            for other in products.iter().filter(|other| **other != product) {
+                let (buyers, last) = pairs.entry(*other).or_insert((0, None));
+                *buyers += u32::from(last.replace(buyer) != Some(buyer));
+            }
+        }
+        let frequent = pairs.into_iter().filter(|(_, (buyers, _))| *buyers >= MIN_BUYERS);
+        let mut ranked = Vec::from_iter(
+            frequent.map(|(id, (buyers, _))| (f64::from(buyers) / (self.with[&id].len() as f64).sqrt(), id)),
+        );
+        ranked.sort_by(|one, other| other.0.total_cmp(&one.0).then(one.1.cmp(&other.1)));
+        ranked.iter().take(count).map(|(_, id)| *id).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pair_needs_five_buyers_and_outranks_a_best_seller() {
+        let order = |buyer, products: &[u32]| Purchase {
+            buyer: wmall_ledger::AccountId([buyer; 32]),
+            at_ms: 0,
+            value: 1,
+            products: products.into(),
+        };
+        let all = (0..5)
+            .flat_map(|buyer| [order(buyer, &[1, 2, 3]), order(buyer, &[2]), order(buyer.min(3), &[1, 4])]);
+        assert_eq!(BoughtTogether::new(all.collect()).with(1, 9), [3, 2]);
+    }
+}

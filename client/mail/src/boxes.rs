@@ -1,0 +1,207 @@
+//! The objects of the mailbox service in its bucket. The service has no other state, so several can share a bucket.
+
+use std::time::Duration;
+
+use futures_util::future::try_join_all;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tokio::sync::Mutex;
+use wmall_base::clock::now_ms;
+use wmall_base::random;
+use wmall_client::{Client, ClientError, PutOptions};
+use wmall_ledger::AccountId;
+use wmall_proto::lifecycle::{Action, RuleFilter};
+use wmall_proto::rpc::Condition;
+use wmall_proto::versions::Versioning;
+use wmall_proto::{BucketName, ErrorCode, ObjectName};
+
+use crate::envelope::Envelope;
+use crate::error::{Result, error, invalid};
+use crate::protocol::{Contacts, Page, Relation, Thread};
+use crate::rules::Usage;
+
+/// The prefix of the objects that a lifecycle rule must expire.
+pub const MESSAGES_PREFIX: &str = "messages/";
+const PAGE: u32 = 50;
+const MAX_OBJECT: u64 = 1 << 20;
+const ATTEMPTS: usize = 12;
+
+/// A list of an account's messages.
+#[derive(Clone, Copy)]
+pub(crate) enum Folder {
+    All,
+    /// The threads of a shop's orders, which its staff may read.
+    Shop,
+    Thread(Thread),
+}
+
+impl Folder {
+    fn prefix(self, owner: &AccountId) -> String {
+        match self {
+            Self::All => format!("{MESSAGES_PREFIX}{owner}/all/"),
+            Self::Shop => format!("{MESSAGES_PREFIX}{owner}/shop/"),
+            Self::Thread(Thread::With(other)) => format!("{MESSAGES_PREFIX}{owner}/{other}/"),
+            Self::Thread(Thread::Order(number)) => format!("{MESSAGES_PREFIX}{owner}/order-{number}/"),
+        }
+    }
+
+    /// Names sort with the newest message first.
+    pub(crate) fn name(self, owner: &AccountId, envelope: &Envelope) -> String {
+        format!("{}{:016x}-{}", self.prefix(owner), !envelope.header.sent_ms, envelope.id())
+    }
+}
+
+pub(crate) struct Boxes {
+    pub(crate) store: Client,
+    pub(crate) bucket: BucketName,
+    /// Updates of one object wait for each other here, and so conflict only with other services.
+    locks: [Mutex<()>; 256],
+}
+
+fn is_conflict(failed: &ClientError) -> bool {
+    matches!(failed.code(), ErrorCode::PreconditionFailed | ErrorCode::AlreadyExists)
+}
+
+fn object(name: &str) -> Result<ObjectName> {
+    name.parse().map_err(|_| invalid("this is not a position in a list of messages"))
+}
+
+impl Boxes {
+    pub(crate) fn new(store: Client, bucket: BucketName) -> Self {
+        Self { store, bucket, locks: std::array::from_fn(|_| Mutex::default()) }
+    }
+
+    /// Returns how long the bucket keeps a message, if it deletes messages for good and keeps everything else.
+    pub(crate) async fn lifetime_ms(&self) -> Result<u64> {
+        let bucket = &self.bucket;
+        let store = &self.store;
+        let (found, mut rules, versioning) = tokio::try_join!(
+            store.bucket(bucket.clone()),
+            store.lifecycle(bucket.clone()),
+            store.versioning(bucket.clone())
+        )?;
+        rules.retain(|rule| rule.action == Action::Expire);
+        let is_final =
+            found.rules.undelete_ms == 0 && found.rules.retention_ms == 0 && versioning == Versioning::Off;
+        let keeps_contacts = rules.iter().all(|rule| rule.objects.prefix.starts_with(MESSAGES_PREFIX));
+        rules.retain(|rule| rule.filter == RuleFilter::default());
+        let ages = rules
+            .iter()
+            .filter(|rule| rule.objects.prefix == MESSAGES_PREFIX)
+            .map(|rule| rule.objects.older_than_ms);
+        ages.min().filter(|_| is_final && keeps_contacts).ok_or_else(|| {
+            let hint = format!(
+                "its operator gives it no undelete period, retention, versioning or other expiry, and runs `wmall bucket \
+                 lifecycle set {bucket} messages --prefix {MESSAGES_PREFIX} --older-than 90d --expire`"
+            );
+            error("bad_config", format!("the bucket {bucket} does not expire messages as the mailbox requires"), &hint)
+        })
+    }
+
+    async fn read<T: DeserializeOwned>(&self, name: &str) -> Result<(Option<T>, Condition)> {
+        let (bytes, condition) = self.store.read_for_update(&self.bucket, &object(name)?, MAX_OBJECT).await?;
+        let corrupt = |_| {
+            error("corrupt", format!("the object {name} is damaged"), "the service's operator can delete it")
+        };
+        Ok((bytes.map(|bytes| serde_json::from_slice(&bytes)).transpose().map_err(corrupt)?, condition))
+    }
+
+    /// Returns false if the condition does not hold.
+    pub(crate) async fn write(
+        &self,
+        name: &str,
+        value: &impl Serialize,
+        condition: Condition,
+    ) -> Result<bool> {
+        let options = PutOptions {
+            object: Some((self.bucket.clone(), object(name)?)),
+            condition,
+            ..PutOptions::default()
+        };
+        match self.store.put(&mut serde_json::json!(value).to_string().as_bytes(), &options).await {
+            Err(failed) if is_conflict(&failed) => Ok(false),
+            written => Ok(written.map(|_| true)?),
+        }
+    }
+
+    async fn update<T: Default + Serialize + DeserializeOwned>(
+        &self,
+        name: &str,
+        change: impl Fn(&mut T) -> Result<()>,
+    ) -> Result<()> {
+        let _turn = self.locks[usize::from(blake3::hash(name.as_bytes()).as_bytes()[0])].lock().await;
+        for _ in 0..ATTEMPTS {
+            let (value, condition) = self.read::<T>(name).await?;
+            let mut value = value.unwrap_or_default();
+            change(&mut value)?;
+            // Two writers that store equal content would both succeed.
+            let mut unique = serde_json::json!(value);
+            unique["nonce"] = u64::from_le_bytes(random::bytes()).into();
+            if self.write(name, &unique, condition).await? {
+                return Ok(());
+            }
+            tokio::time::sleep(Duration::from_millis(random::bytes::<1>()[0].into())).await;
+        }
+        Err(error("busy", "too many calls of this account are in progress", "try again"))
+    }
+
+    pub(crate) async fn has(&self, name: &str) -> Result<bool> {
+        Ok(!self.store.list(self.bucket.clone(), name.into(), None, 1).await?.0.is_empty())
+    }
+
+    pub(crate) async fn spend(&self, counter: impl std::fmt::Display, quota: u32) -> Result<()> {
+        self.update(&format!("{MESSAGES_PREFIX}quotas/{counter}"), |usage: &mut Usage| {
+            usage.spend(now_ms(), quota)
+        })
+        .await
+    }
+
+    pub(crate) async fn contacts(&self, owner: &AccountId) -> Result<Contacts> {
+        Ok(self.read(&format!("contacts/{owner}")).await?.0.unwrap_or_default())
+    }
+
+    pub(crate) async fn relate(&self, owner: &AccountId, other: AccountId, relation: Relation) -> Result<()> {
+        self.update(&format!("contacts/{owner}"), |contacts: &mut Contacts| contacts.set(other, relation))
+            .await?;
+        let marker = format!("followers/{other}/{owner}");
+        if relation == Relation::Follow {
+            return self.write(&marker, owner, Condition::None).await.map(drop);
+        }
+        match self.store.remove(self.bucket.clone(), object(&marker)?, Condition::None, false).await {
+            Err(missing) if missing.code() == ErrorCode::NotFound => Ok(()),
+            removed => Ok(removed?),
+        }
+    }
+
+    pub(crate) async fn followers(
+        &self,
+        owner: &AccountId,
+        after: Option<AccountId>,
+    ) -> Result<Vec<AccountId>> {
+        let prefix = format!("followers/{owner}/");
+        let after = after.map(|last| object(&format!("{prefix}{last}"))).transpose()?;
+        let (entries, _) = self.store.list(self.bucket.clone(), prefix.clone(), after, 1000).await?;
+        Ok(entries
+            .iter()
+            .filter_map(|entry| entry.name.as_str().strip_prefix(&prefix)?.parse().ok())
+            .collect())
+    }
+
+    /// Leaves out the messages that have expired, but that the store has not deleted yet.
+    pub(crate) async fn list(
+        &self,
+        owner: &AccountId,
+        folder: Folder,
+        after: Option<String>,
+    ) -> Result<Page> {
+        let oldest_ms = now_ms().saturating_sub(self.lifetime_ms().await?);
+        let prefix = folder.prefix(owner);
+        let after = after.map(|last| object(&format!("{prefix}{last}"))).transpose()?;
+        let (entries, has_more) = self.store.list(self.bucket.clone(), prefix.clone(), after, PAGE).await?;
+        let last = entries.last().filter(|_| has_more);
+        let next = last.and_then(|last| last.name.as_str().strip_prefix(&prefix)).map(Into::into);
+        let current = entries.iter().filter(|entry| entry.record.modified_ms > oldest_ms);
+        let found = try_join_all(current.map(|entry| self.read(entry.name.as_str()))).await?;
+        Ok(Page { envelopes: found.into_iter().filter_map(|(envelope, _)| envelope).collect(), next })
+    }
+}

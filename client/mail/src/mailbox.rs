@@ -1,0 +1,298 @@
+//! An account's mailbox: seals and opens messages on this machine, and keeps them at the service.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use schemars::JsonSchema;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::json;
+use tokio::sync::Mutex;
+use wmall_chain_api::{AddressSecret, Hex, KeyFile};
+use wmall_chain_runtime::mall::{Order, SHOPS};
+use wmall_chain_runtime::private::{Act, READERS};
+use wmall_client::{AddressFile, ChainClient, ReaderId, ReaderKey};
+use wmall_ledger::{AccountId, Body};
+
+use crate::envelope::{Envelope, Header, Sealed};
+use crate::error::{MailError, Result, error};
+use crate::protocol::{Call, Contacts, Page, Relation, Thread};
+use crate::remote::ServiceUrl;
+
+/// A session lasts five minutes.
+const RENEW: Duration = Duration::from_secs(240);
+/// Maximum number of pages in a disclosure.
+const MAX_PAGES: usize = 200;
+
+/// A message, opened.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
+#[non_exhaustive]
+pub struct Letter {
+    /// Its id.
+    pub id: Hex,
+    /// The sender.
+    pub from: AccountId,
+    /// The recipient.
+    pub to: AccountId,
+    /// The sender itself, or the member of its staff that wrote.
+    pub author: AccountId,
+    /// The order to whose thread it belongs.
+    pub order: Option<u64>,
+    /// When it was sent, in milliseconds since the Unix epoch.
+    pub sent_ms: u64,
+    /// Null if it was sealed to a key that the reader does not have. It can contain control characters.
+    pub text: Option<String>,
+    /// Whether its key still signs for the sender. If not, the key was replaced, or the message is forged.
+    pub is_verified: bool,
+}
+
+/// A page of messages, newest first.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Letters {
+    /// The messages.
+    pub letters: Vec<Letter>,
+    /// Where the list continues.
+    pub next: Option<String>,
+}
+
+/// An account's mailbox. All methods fail with a [`MailError`].
+///
+/// ```no_run
+/// # async fn example(chain: &wmall_client::ChainClient, key: &wmall_chain_api::KeyFile) -> Result<(), Box<dyn std::error::Error>> {
+/// use wmall_mail::{Mailbox, Thread};
+///
+/// let service = "https://explorer.example.net".parse()?;
+/// let mailbox = Mailbox::new(&service, chain, key);
+/// mailbox.send(&mailbox.seal(Thread::Order(7), "Please ring twice.").await?).await?;
+/// let newest = mailbox.read(None, None).await?.letters;
+/// # Ok(()) }
+/// ```
+pub struct Mailbox<'a> {
+    service: &'a ServiceUrl,
+    chain: &'a ChainClient,
+    key: &'a KeyFile,
+    account: AccountId,
+    keys: Vec<ReaderKey>,
+    session: Mutex<Option<(String, Instant)>>,
+}
+
+fn no_reader() -> MailError {
+    error(
+        "no_reader_key",
+        "the recipient has not turned messages on",
+        "it runs `wmall message register`, or opens Messages in its wallet",
+    )
+}
+
+impl<'a> Mailbox<'a> {
+    /// Opens the mailbox of the key's account. It signs in with its first call.
+    pub fn new(service: &'a ServiceUrl, chain: &'a ChainClient, key: &'a KeyFile) -> Self {
+        let mut keys = Vec::from_iter(key.lineage().map(|key| ReaderKey::of_account(&key)));
+        keys.extend(AddressSecret::all_of(key).iter().map(ReaderKey::of_shop));
+        Self { service, chain, key, account: key.account(), keys, session: Mutex::default() }
+    }
+
+    /// Acts as the staff of a shop, in the threads of its orders. Reading them needs the shop's address secret.
+    #[must_use]
+    pub fn for_shop(mut self, merchant: AccountId, secret: Option<&AddressSecret>) -> Self {
+        self.account = merchant;
+        self.keys.extend(secret.map(ReaderKey::of_shop));
+        self
+    }
+
+    /// Returns the action that publishes the key to which others seal their messages.
+    pub fn registration(key: &KeyFile) -> Body {
+        Act::Register { key: ReaderKey::of_account(key).id().bytes() }.body()
+    }
+
+    async fn token(&self) -> Result<String> {
+        let mut session = self.session.lock().await;
+        if let Some((token, _)) = session.as_ref().filter(|(_, since)| since.elapsed() < RENEW) {
+            return Ok(token.clone());
+        }
+        let config = self.service.config().await?;
+        if config.chain.0 != self.chain.genesis().id().0.0 {
+            return Err(error("bad_config", "the mailbox service belongs to another chain", "check its URL"));
+        }
+        Ok(session.insert((self.service.sign_in(&config, self.key).await?, Instant::now())).0.clone())
+    }
+
+    /// Every call can be repeated. A restarted service has forgotten the session.
+    async fn call<T: DeserializeOwned>(&self, call: Call) -> Result<T> {
+        match self.service.call(&self.token().await?, &call).await {
+            Err(failed) if failed.is_temporary() || failed.code == "denied" => {
+                *self.session.lock().await = None
+            }
+            result => return result,
+        }
+        self.service.call(&self.token().await?, &call).await
+    }
+
+    async fn reader(&self, account: &AccountId) -> Result<Option<ReaderId>> {
+        Ok(self.chain.latest_entry(&READERS, account).await?.and_then(ReaderId::new))
+    }
+
+    /// Seals a text of 1 to 4,096 bytes to the proven keys of a thread's parties. Send it within ten minutes.
+    pub async fn seal(&self, thread: Thread, text: &str) -> Result<Envelope> {
+        let author = self.key.account();
+        let config = self.service.config().await?;
+        let mut header = Header {
+            chain: config.chain,
+            from: self.account,
+            to: author,
+            author,
+            order: 0,
+            sent_ms: config.time_ms,
+        };
+        let mut readers = vec![ReaderKey::of_account(self.key).id()];
+        let mut others = Vec::new();
+        match thread {
+            Thread::With(other) => {
+                header.to = other;
+                others.push(other);
+            }
+            Thread::Order(id) => {
+                let Order { buyer, merchant, .. } = self.chain.mall_order(id).await?.order;
+                let of_shop = self
+                    .chain
+                    .latest_entry(&SHOPS, &merchant)
+                    .await?
+                    .and_then(|shop| ReaderId::new(shop.terms.address_key));
+                header.order = id;
+                [header.from, header.to] =
+                    if author == buyer { [buyer, merchant] } else { [merchant, buyer] };
+                others.extend(of_shop.is_none().then_some(merchant).into_iter().chain([buyer]));
+                readers.extend(of_shop);
+            }
+        }
+        for other in others {
+            if other == author {
+                continue;
+            }
+            readers.push(self.reader(&other).await?.ok_or_else(no_reader)?);
+        }
+        Envelope::seal(header, text, self.key, &readers)
+    }
+
+    /// Stores a message durably for both parties.
+    pub async fn send(&self, envelope: &Envelope) -> Result<()> {
+        self.call(Call::Send(envelope.clone())).await.map_err(|failed| match failed.is_temporary() {
+            true => error(
+                &failed.code,
+                format!("{failed}; the message may have arrived"),
+                "read the thread before you send it again",
+            ),
+            false => failed,
+        })
+    }
+
+    async fn page(&self, thread: Option<Thread>, after: Option<String>) -> Result<Page> {
+        let mut page: Page = self.call(Call::List { account: self.account, thread, after }).await?;
+        // The service must not move a message into another thread, least of all into one that is being disclosed.
+        page.envelopes.retain(|Envelope { header, .. }| match thread {
+            Some(Thread::Order(id)) => header.order == id,
+            Some(Thread::With(other)) => header.order == 0 && [header.from, header.to].contains(&other),
+            None => true,
+        });
+        page.envelopes.retain(|one| {
+            one.is_valid()
+                && (one.header.order > 0 || [one.header.from, one.header.to].contains(&self.account))
+        });
+        Ok(page)
+    }
+
+    /// Returns up to 50 messages of a thread, or of all threads, after the `next` of the previous page.
+    pub async fn read(&self, thread: Option<Thread>, after: Option<String>) -> Result<Letters> {
+        let Page { envelopes, next } = self.page(thread, after).await?;
+        let mut signers = BTreeMap::new();
+        let mut letters = Vec::<Letter>::new();
+        for envelope in envelopes {
+            let Header { from, to, author, order, sent_ms, .. } = envelope.header;
+            let id = envelope.id();
+            let signer = (from, author, envelope.key.0);
+            let is_verified = match signers.get(&signer) {
+                Some(known) => *known,
+                None => {
+                    self.chain
+                        .query_as(
+                            "members",
+                            json!({ "signs": { "account": from, "author": author, "key": envelope.key } }),
+                        )
+                        .await?
+                }
+            };
+            signers.insert(signer, is_verified);
+            let is_verified = is_verified && envelope.header.chain.0 == self.chain.genesis().id().0.0;
+            // An arbiter can get a message from both parties.
+            let text = letters
+                .pop_if(|last| last.id == id)
+                .and_then(|last| last.text)
+                .or_else(|| envelope.open(&self.keys));
+            letters.push(Letter {
+                id,
+                from,
+                to,
+                author,
+                order: (order > 0).then_some(order),
+                sent_ms,
+                text,
+                is_verified,
+            });
+        }
+        Ok(Letters { letters, next })
+    }
+
+    /// Lets an arbiter read the messages that a disputed order has so far, and returns their number. It skips those that
+    /// this mailbox cannot open.
+    pub async fn disclose(&self, order: u64, arbiter: AccountId) -> Result<u64> {
+        let reader = self.reader(&arbiter).await?.ok_or_else(no_reader)?;
+        let mut count = 0;
+        let mut after = None;
+        for _ in 0..MAX_PAGES {
+            let Page { envelopes, next } = self.page(Some(Thread::Order(order)), after).await?;
+            for envelope in envelopes {
+                let Some(envelope) = envelope.resealed(&self.keys, reader) else { continue };
+                self.call::<()>(Call::Disclose { account: self.account, arbiter, envelope }).await?;
+                count += 1;
+            }
+            let Some(next) = next else { break };
+            after = Some(next);
+        }
+        Ok(count)
+    }
+
+    /// Returns whom the key's account follows and blocks.
+    pub async fn contacts(&self) -> Result<Contacts> {
+        self.call(Call::Contacts).await
+    }
+
+    /// Follows or blocks an account, or stops doing so.
+    pub async fn relate(&self, other: AccountId, relation: Relation) -> Result<()> {
+        self.call(Call::Relate { other, relation }).await
+    }
+
+    /// Returns up to 1,000 followers, after an account.
+    pub async fn followers(&self, after: Option<AccountId>) -> Result<Vec<AccountId>> {
+        self.call(Call::Followers { after }).await
+    }
+
+    /// Stores a delivery address for a shop. Do this before placing its order.
+    pub async fn put_address(&self, merchant: AccountId, address: &AddressFile) -> Result<()> {
+        self.call(Call::PutAddress { merchant, data: address.bytes().into() }).await
+    }
+
+    /// Returns the sealed address that an order cites, unless it is deleted.
+    pub async fn address(&self, order: &Order) -> Result<Option<AddressFile>> {
+        let sealed: Option<Sealed> = self.call(Call::Address { order: order.id }).await?;
+        let file = sealed
+            .zip(order.delivery.as_ref())
+            .map(|(sealed, cited)| AddressFile::cited(order.buyer, cited, sealed.0));
+        file.transpose().map_err(|why| error("corrupt", why, "reject the order"))
+    }
+
+    /// Deletes the address of an order that is shipped or finished. Returns false if it was not stored.
+    pub async fn forget_address(&self, order: u64) -> Result<bool> {
+        self.call(Call::ForgetAddress { order }).await
+    }
+}

@@ -1,0 +1,99 @@
+//! Who may write to whom, and how much. These functions do no I/O.
+
+use serde::{Deserialize, Serialize};
+use wmall_ledger::{AccountId, DAY_MS};
+
+use crate::error::{Result, error};
+use crate::protocol::{Contacts, Relation};
+
+/// The writes per UTC day of a member, of any other account, and of either to one recipient.
+pub(crate) const MEMBER_QUOTA: u32 = 5000;
+pub(crate) const ACCOUNT_QUOTA: u32 = 200;
+pub(crate) const PAIR_QUOTA: u32 = 50;
+const MAX_CONTACTS: usize = 2000;
+
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct Usage {
+    day: u64,
+    count: u32,
+}
+
+impl Usage {
+    /// A count from tomorrow stays, so that two services whose clocks differ do not reset each other's counts.
+    pub(crate) fn spend(&mut self, now_ms: u64, quota: u32) -> Result<()> {
+        let day = now_ms / DAY_MS;
+        if !(day..=day + 1).contains(&self.day) {
+            *self = Self { day, count: 0 };
+        }
+        if self.count >= quota {
+            return Err(error(
+                "quota_exceeded",
+                "today's quota of the mailbox is used up",
+                "try again after 00:00 UTC",
+            ));
+        }
+        self.count += 1;
+        Ok(())
+    }
+}
+
+impl Contacts {
+    /// Returns how the owner treats an account.
+    pub fn relation(&self, other: &AccountId) -> Relation {
+        match (self.blocked.contains(other), self.following.contains(other)) {
+            (true, _) => Relation::Block,
+            (_, true) => Relation::Follow,
+            _ => Relation::Neutral,
+        }
+    }
+
+    pub(crate) fn set(&mut self, other: AccountId, relation: Relation) -> Result<()> {
+        for (list, meaning) in [(&mut self.following, Relation::Follow), (&mut self.blocked, Relation::Block)]
+        {
+            list.remove(&other);
+            list.extend((relation == meaning).then_some(other));
+            if list.len() > MAX_CONTACTS {
+                let reason = "an account follows at most 2000 accounts, and blocks as many";
+                return Err(error("too_many_contacts", reason, "remove one first"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks a message to the owner of these contacts. `is_open` is true if the owner is a member, or the sender's
+    /// customer. The error does not tell a block from a lack of consent.
+    pub(crate) fn admit(&self, sender: &AccountId, is_open: bool) -> Result<()> {
+        if !self.blocked.contains(sender) && (is_open || self.following.contains(sender)) {
+            return Ok(());
+        }
+        let hint =
+            "you can write to members, to your customers and to your followers, unless they have blocked you";
+        Err(error("not_accepted", "the recipient does not accept your messages", hint))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_block_overrides_every_consent() {
+        let sender = AccountId([1; 32]);
+        let mut contacts = Contacts::default();
+        for (relation, admitted) in [
+            (Relation::Follow, [true, true]),
+            (Relation::Block, [false, false]),
+            (Relation::Neutral, [false, true]),
+        ] {
+            contacts.set(sender, relation).unwrap();
+            assert_eq!([false, true].map(|is_open| contacts.admit(&sender, is_open).is_ok()), admitted);
+        }
+    }
+
+    #[test]
+    fn a_quota_restarts_each_day_and_survives_wrong_clocks() {
+        let mut usage = Usage::default();
+        let results = [5, 5, 5, 6, 5, 6, 900, 7, 7].map(|day| usage.spend(day * DAY_MS, 2).is_ok());
+        assert_eq!(results, [true, true, false, true, true, false, true, true, true]);
+    }
+}

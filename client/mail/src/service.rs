@@ -1,0 +1,303 @@
+//! Serves the calls of accounts that have signed in. It reads the chain to check their rights, and never sees a text.
+
+use std::sync::Arc;
+
+use futures_util::future::try_join_all;
+use serde_json::{Value, json};
+use tokio::sync::Semaphore;
+use wmall_base::clock::now_ms;
+use wmall_chain_runtime::mall::{Delivery, FileHash, Order, OrderState, Query, ShopCustomer, WholeOrder};
+use wmall_chain_runtime::members::{Member, Offices, Role, Status};
+use wmall_chain_runtime::private::READERS;
+use wmall_client::{AddressFile, ChainClient, Client};
+use wmall_ledger::AccountId;
+use wmall_proto::BucketName;
+use wmall_proto::rpc::Condition;
+
+use crate::boxes::{Boxes, Folder};
+use crate::envelope::{Envelope, Header, Sealed};
+use crate::error::{MailError, Result, error, invalid};
+use crate::protocol::{Call, Relation, Thread};
+use crate::rules::{ACCOUNT_QUOTA, MEMBER_QUOTA, PAIR_QUOTA};
+
+const MAX_CALLS: usize = 128;
+const MAX_SKEW_MS: u64 = 10 * 60_000;
+
+/// The mailbox service.
+pub struct MailService {
+    chain: Arc<ChainClient>,
+    boxes: Boxes,
+    calls: Semaphore,
+}
+
+fn denied(reason: &str) -> MailError {
+    error("denied", reason, "staff can use only the threads of their shop's orders; check the key")
+}
+
+impl MailService {
+    /// `chain` needs an auditor's token, and `store` the `write` scope on `bucket` and on the shops' address buckets.
+    pub fn new(chain: Arc<ChainClient>, store: Client, bucket: BucketName) -> Self {
+        Self { chain, boxes: Boxes::new(store, bucket), calls: Semaphore::new(MAX_CALLS) }
+    }
+
+    /// Checks that the bucket can be read, and expires messages.
+    ///
+    /// # Errors
+    ///
+    /// `bad_config` or `unavailable`.
+    pub async fn check(&self) -> Result<()> {
+        self.boxes.lifetime_ms().await.map(drop)
+    }
+
+    /// Serves a call of an account whose key has signed in. A change is durable when this returns.
+    ///
+    /// # Errors
+    ///
+    /// See [`MailError::code`].
+    pub async fn serve(&self, caller: AccountId, call: Call) -> Result<Value> {
+        let _place = self
+            .calls
+            .try_acquire()
+            .map_err(|_| error("busy", "too many calls are in progress", "try again"))?;
+        if self.chain.protocol().await? < 4 {
+            return Err(error(
+                "no_mailbox",
+                "the mailbox needs ledger protocol 4",
+                "the council must upgrade the chain",
+            ));
+        }
+        let result = self.dispatch(caller, call).await;
+        if let Err(failed) = &result
+            && (failed.is_temporary() || ["bad_config", "refused"].contains(&failed.code.as_str()))
+        {
+            tracing::warn!(
+                code = failed.code,
+                hint = failed.hint,
+                "a call of the mailbox has failed: {failed}"
+            );
+        }
+        result
+    }
+
+    async fn dispatch(&self, caller: AccountId, call: Call) -> Result<Value> {
+        Ok(match call {
+            Call::Send(envelope) => json!(self.send(caller, &envelope).await?),
+            Call::List { account, thread, after } => {
+                self.check_acts_for(caller, account, thread).await?;
+                let folder = match thread {
+                    Some(thread) => Folder::Thread(thread),
+                    None if caller == account => Folder::All,
+                    None => Folder::Shop,
+                };
+                json!(self.boxes.list(&account, folder, after).await?)
+            }
+            Call::Disclose { account, arbiter, envelope } => {
+                self.check_acts_for(caller, account, Some(Thread::Order(envelope.header.order))).await?;
+                json!(self.disclose(caller, account, arbiter, &envelope).await?)
+            }
+            Call::Contacts => json!(self.boxes.contacts(&caller).await?),
+            Call::Relate { other, relation } => {
+                // Contacts have their own counter, so that an account can always block.
+                self.boxes.spend(format!("{caller}-contacts"), self.quota(caller).await?).await?;
+                json!(self.boxes.relate(&caller, other, relation).await?)
+            }
+            Call::Followers { after } => json!(self.boxes.followers(&caller, after).await?),
+            Call::PutAddress { merchant, data } => json!(self.put_address(caller, merchant, data).await?),
+            Call::Address { order } => {
+                let file = self.boxes.store.sealed_address(&self.order(caller, order).await?).await?;
+                json!(file.map(|file| Sealed(file.bytes().into())))
+            }
+            Call::ForgetAddress { order } => match self.order(caller, order).await? {
+                order if order.awaits_shipping() => {
+                    return Err(invalid("the order is not shipped, so the shop still needs its address"));
+                }
+                Order { buyer, delivery: Some(delivery), .. } => {
+                    json!(self.boxes.store.delete_address(&buyer, &delivery).await?)
+                }
+                _ => json!(false),
+            },
+        })
+    }
+
+    async fn member(&self, account: AccountId) -> Result<Option<Member>> {
+        Ok(self.chain.query_as("members", json!({ "member": account })).await?)
+    }
+
+    async fn acts_for(&self, caller: AccountId, account: AccountId) -> Result<bool> {
+        if caller == account {
+            return Ok(true);
+        }
+        let offices: Offices = self.chain.query_as("members", json!({ "offices": caller })).await?;
+        Ok(offices.merchants.contains(&account))
+    }
+
+    async fn check_acts_for(
+        &self,
+        caller: AccountId,
+        account: AccountId,
+        thread: Option<Thread>,
+    ) -> Result<()> {
+        let may = caller == account
+            || self.acts_for(caller, account).await?
+                && match thread {
+                    Some(Thread::Order(id)) => self.order(caller, id).await?.merchant == account,
+                    other => other.is_none(),
+                };
+        may.then_some(()).ok_or_else(|| denied("this key does not act for the account in this thread"))
+    }
+
+    /// Returns an order of which the caller is the buyer, the merchant or the merchant's staff.
+    async fn order(&self, caller: AccountId, id: u64) -> Result<Order> {
+        match self.chain.mall(Query::Order { id, party: None }).await? {
+            Some(WholeOrder { order, .. })
+                if order.buyer == caller || self.acts_for(caller, order.merchant).await? =>
+            {
+                Ok(order)
+            }
+            _ => {
+                Err(error("not_found", "you have no order with this number", "check the number and the key"))
+            }
+        }
+    }
+
+    /// Returns an account's daily quota. A new key has none, because registering a reader key needs a fee or an allowance.
+    async fn quota(&self, account: AccountId) -> Result<u32> {
+        match self.member(account).await? {
+            Some(Member { status: Status::Active, .. }) => Ok(MEMBER_QUOTA),
+            Some(_) => Ok(ACCOUNT_QUOTA),
+            None if self.chain.table_entry(&READERS, &account).await?.is_some() => Ok(ACCOUNT_QUOTA),
+            None => Err(error(
+                "not_registered",
+                "your account has not turned messages on",
+                "run `wmall message register`",
+            )),
+        }
+    }
+
+    async fn send(&self, caller: AccountId, envelope: &Envelope) -> Result<()> {
+        let Header { chain, from, to, author, order, sent_ms } = envelope.header;
+        if !envelope.is_valid() || chain.0 != self.chain.genesis().id().0.0 || from == to {
+            return Err(invalid("the message is malformed, for another chain, or to its own sender"));
+        }
+        if author != caller || !self.chain.signs_for(&envelope.key.0, &author).await? {
+            return Err(denied("the message is not signed by the caller"));
+        }
+        let order = if order == 0 { None } else { Some(self.order(caller, order).await?) };
+        let is_own = order.as_ref().map_or(from == caller, |order| {
+            [from, to]
+                == if caller == order.buyer {
+                    [order.buyer, order.merchant]
+                } else {
+                    [order.merchant, order.buyer]
+                }
+        });
+        if !is_own {
+            return Err(denied("the sender or the recipient does not belong to this thread"));
+        }
+        // This copy is written last, so a retry finds it only if all others exist.
+        let receipt = Folder::All.name(&from, envelope);
+        if self.boxes.has(&receipt).await? {
+            return Ok(());
+        }
+        if !self.boxes.has(&Folder::All.name(&to, envelope)).await? {
+            if sent_ms.abs_diff(now_ms()) > MAX_SKEW_MS {
+                return Err(invalid("the message's time is more than ten minutes off; seal it again"));
+            }
+            self.admit(from, to, order.is_some()).await?;
+        }
+        let thread = |other| {
+            Folder::Thread(order.as_ref().map_or(Thread::With(other), |order| Thread::Order(order.id)))
+        };
+        let of_staff = order.as_ref().map(|order| (order.merchant, Folder::Shop));
+        let places = [(to, Folder::All), (to, thread(from)), (from, thread(to))].into_iter().chain(of_staff);
+        let names = Vec::from_iter(places.map(|(owner, folder)| folder.name(&owner, envelope)));
+        try_join_all(names.iter().map(|name| self.boxes.write(name, envelope, Condition::Absent))).await?;
+        self.boxes.write(&receipt, envelope, Condition::Absent).await.map(drop)
+    }
+
+    /// Applies the recipient's rules and the quotas. A sender that could not otherwise get a reply follows the recipient.
+    async fn admit(&self, from: AccountId, to: AccountId, has_order: bool) -> Result<()> {
+        let ((), quota, contacts, own) = tokio::try_join!(
+            self.check(),
+            self.quota(from),
+            self.boxes.contacts(&to),
+            self.boxes.contacts(&from)
+        )?;
+        if !has_order && self.member(from).await?.is_some_and(|member| member.status != Status::Active) {
+            return Err(error(
+                "denied",
+                "a suspended or revoked member can write only about orders",
+                "ask the council",
+            ));
+        }
+        contacts.admit(&from, has_order || self.is_open(from, to).await?)?;
+        if own.blocked.contains(&to) {
+            return Err(error(
+                "blocked",
+                "you have blocked this account",
+                "unblock it first, so that it can reply",
+            ));
+        }
+
+        self.boxes.spend(format!("{from}-{to}"), PAIR_QUOTA).await?;
+        self.boxes.spend(from, quota).await?;
+        if has_order || own.admit(&to, self.is_open(to, from).await?).is_ok() {
+            return Ok(());
+        }
+        self.boxes.relate(&from, to, Relation::Follow).await
+    }
+
+    async fn is_open(&self, from: AccountId, to: AccountId) -> Result<bool> {
+        let customer = Query::Customer { merchant: from, buyer: to };
+        Ok(self.member(to).await?.is_some()
+            || self.chain.mall::<Option<ShopCustomer>>(customer).await?.is_some())
+    }
+
+    /// Each caller's disclosure has its own name, so nobody can replace what another has disclosed.
+    async fn disclose(
+        &self,
+        caller: AccountId,
+        party: AccountId,
+        arbiter: AccountId,
+        envelope: &Envelope,
+    ) -> Result<()> {
+        let order = self.order(party, envelope.header.order).await?;
+        let thread = Folder::Thread(Thread::Order(order.id));
+        let is_arbiter =
+            |member: Member| member.roles.contains(&Role::Arbiter) && member.status == Status::Active;
+        if order.state != OrderState::Disputed || !self.member(arbiter).await?.is_some_and(is_arbiter) {
+            return Err(error(
+                "not_disputed",
+                "only the thread of a disputed order can be disclosed, and only to an arbiter",
+                "dispute the order first; `wmall member ls` lists the arbiters",
+            ));
+        }
+        if !envelope.is_valid() || !self.boxes.has(&thread.name(&party, envelope)).await? {
+            return Err(invalid("this message is not in the order's thread"));
+        }
+        self.boxes.spend(format!("{party}-disclosures"), MEMBER_QUOTA).await?;
+        for folder in [thread, Folder::All] {
+            self.boxes
+                .write(&format!("{}-{caller}", folder.name(&arbiter, envelope)), envelope, Condition::None)
+                .await?;
+        }
+        Ok(())
+    }
+
+    async fn put_address(&self, buyer: AccountId, merchant: AccountId, data: Vec<u8>) -> Result<()> {
+        let shop = self.chain.shop(&merchant).await?;
+        let bucket = shop.terms.address_bucket;
+        if !shop.is_open || bucket == self.boxes.bucket.as_str() {
+            return Err(invalid(
+                "the shop is closed, or needs a bucket for addresses other than the mailbox's",
+            ));
+        }
+        let delivery = Delivery { bucket, digest: FileHash(blake3::hash(&data).into()) };
+        let file = AddressFile::cited(buyer, &delivery, data).map_err(invalid)?;
+        if self.chain.holdings(&buyer).await?.0.is_empty() {
+            self.quota(buyer).await?;
+        }
+        self.boxes.spend(format!("{buyer}-addresses"), ACCOUNT_QUOTA).await?;
+        Ok(self.boxes.store.put_address(&file).await?)
+    }
+}
