@@ -22,6 +22,7 @@ use serde_json::json;
 use wmall_chain_api::Hex;
 use wmall_client::{ChainError, ClientError, InvalidDraft, PlanError, SendError};
 use wmall_devnet::DevnetError;
+use wmall_mail::MailError;
 use wmall_metadata_node::{InitError, RecoverError, RunError, SurvivorError};
 use wmall_proto::marks::Mark;
 use wmall_proto::release::MIGRATE_HINT;
@@ -353,6 +354,20 @@ impl From<PlanError> for Failure {
             PlanError::Send(failed) => failed.into(),
             _ => Self::check("refused", error.to_string()),
         }
+    }
+}
+
+impl From<MailError> for Failure {
+    fn from(error: MailError) -> Self {
+        let exit = match error.code.as_str() {
+            _ if error.is_temporary() => UNREACHABLE,
+            "denied" => DENIED,
+            "bad_config" => BAD_CONFIG,
+            _ => FAILED,
+        };
+        let [code, reason, hint] =
+            [error.code, error.reason, error.hint].map(|text| text.replace(char::is_control, " "));
+        Self::new(code, reason, exit).hint(hint)
     }
 }
 

@@ -88,6 +88,20 @@ impl Listing {
         text(&self.page_text(items, row)?)
     }
 
+    /// Prints all pages of a list. `fetch` gets the last item of the previous page.
+    pub(crate) async fn after_last<T: Serialize + JsonSchema>(
+        mut self,
+        fetch: impl AsyncFn(Option<T>) -> Result<Vec<T>, Failure>,
+        row: impl Fn(&T) -> Vec<String>,
+    ) -> Result<(), Failure> {
+        let mut page = fetch(None).await?;
+        while !page.is_empty() {
+            self.page(&page, &row)?;
+            page = fetch(page.pop()).await?;
+        }
+        self.end()
+    }
+
     /// Prints all pages of a list that is ordered by id. `fetch` returns the items from an id on.
     pub(crate) async fn by_id<T: Serialize + JsonSchema>(
         mut self,

@@ -3,6 +3,7 @@
 use axum::http::StatusCode;
 use serde_json::{Value, json};
 use wmall_client::{ChainError, ClientError, PlanError};
+use wmall_mail::MailError;
 use wmall_pages::{Block, Cell, Document};
 use wmall_proto::ErrorCode;
 use wmall_till::TillError;
@@ -124,6 +125,28 @@ impl From<ClientError> for PageError {
             ErrorCode::OutOfBounds | ErrorCode::BadRequest => invalid(reason),
             _ => unavailable(code.as_str(), reason)
                 .hint("Try again in a moment. If this persists, tell the store's operator."),
+        }
+    }
+}
+
+impl From<MailError> for PageError {
+    fn from(error: MailError) -> Self {
+        let known = [
+            (
+                "not_accepted",
+                "You can write to members, to your customers and to your followers, unless they have blocked you.",
+            ),
+            ("blocked", "Unblock it first."),
+            ("not_registered", "Choose \"Turn on messages\" on the page Messages."),
+            ("no_reader_key", "It must first turn on messages in its wallet."),
+            ("quota_exceeded", "Try again after 00:00 UTC."),
+            ("not_disputed", "Go back to the order."),
+        ];
+        match known.into_iter().find(|(code, _)| *code == error.code) {
+            Some((code, hint)) => Self { code, hint, ..invalid(error) },
+            None if error.is_temporary() => unavailable("unreachable", error),
+            None if error.code == "bad_config" => unavailable("bad_config", error),
+            None => invalid(error),
         }
     }
 }

@@ -11,6 +11,7 @@ use futures_util::future::BoxFuture;
 use wmall_chain_api::Hex;
 use wmall_client::{ChainClient, Client};
 use wmall_ledger::AccountId;
+use wmall_mail::{MailService, check_response};
 use wmall_pages::{Block, Document, Field, Form, Frame};
 use wmall_rbft::PublicKey;
 use wmall_runtime::Bounded;
@@ -22,7 +23,7 @@ use crate::cells::account_path;
 use crate::error::{Result, denied, not_found};
 use crate::http::{self, CONNECTIONS, Handler, Reply, Request};
 use crate::pages;
-use crate::sign_in::{Seal, check_response, new_challenge};
+use crate::sign_in::{Seal, new_challenge};
 use crate::site::{Site, Visit};
 
 /// The names of the two cookies, and their lifetimes in seconds.
@@ -83,6 +84,11 @@ impl Explorer {
             seal: Seal::new(),
         };
         Ok(Self { server: Arc::new(server), listener })
+    }
+
+    /// Runs the mailbox service, which keeps its objects in `bucket`. Only the first call has an effect.
+    pub fn serve_mail(&self, store: Client, bucket: wmall_proto::BucketName) {
+        self.server.app.mail.get_or_init(|| MailService::new(self.server.site.chain.clone(), store, bucket));
     }
 
     /// Returns the explorer's URL.
@@ -192,6 +198,16 @@ impl Server {
     async fn respond(&self, request: &Request) -> Response {
         if let ["app", path @ ..] = &request.segments()[..] {
             return self.app.respond(&self.site, request, path).await;
+        }
+        // Payments do not need the store, so the mailbox has a probe of its own.
+        if let Some(mail) = self.app.mail.get().filter(|_| request.path == "/healthz/mail") {
+            let status = axum::http::StatusCode::SERVICE_UNAVAILABLE;
+            return mail
+                .check()
+                .await
+                .map(|()| "ok\n")
+                .map_err(|why| (status, format!("{why}; {}\n", why.hint)))
+                .into_response();
         }
         let brand = "Wmall Explorer";
         let visit = match self.visit(request).await {

@@ -15,9 +15,10 @@ mod names;
 mod pages;
 mod sign_in;
 mod site;
+mod together;
 mod wallet;
 mod words;
 
 pub use explorer::{Explorer, ExplorerOptions};
-pub use sign_in::sign_challenge;
 pub use wallet::{KeySource, Wallet, WalletOptions};
+pub use wmall_mail::sign_challenge;

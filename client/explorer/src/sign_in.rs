@@ -3,12 +3,10 @@
 //! The challenge starts with the explorer's URL, so a response is useless at another site. Challenges and sessions
 //! are cookies that the explorer authenticates with a secret of its process, so callers cannot fill any table.
 
-use wmall_chain_api::{Hex, KeyFile};
-use wmall_ledger::{AccountId, encode};
-use wmall_rbft::{Checker, PublicKey, Signer, Zip215};
+use wmall_chain_api::Hex;
+use wmall_ledger::encode;
+use wmall_mail::challenge;
 use wmall_runtime::random;
-
-const MARK: &str = "/login#";
 
 pub(crate) fn secret() -> String {
     Hex(random::bytes()).to_string()
@@ -21,42 +19,6 @@ pub(crate) fn is_same(one: &str, other: &str) -> bool {
 
 pub(crate) fn new_challenge(url: &str) -> String {
     challenge(url, &secret())
-}
-
-pub(crate) fn challenge(url: &str, nonce: &str) -> String {
-    format!("{url}{MARK}{nonce:.32}")
-}
-
-fn signed(challenge: &str, account: &AccountId) -> [u8; 32] {
-    blake3::derive_key("wmall 2026 sign-in v1", &encode(&(challenge, account)))
-}
-
-/// Signs an explorer's challenge for `account`. Returns the explorer's URL and the response, or `None` if the text is
-/// not a challenge. The signature cannot authorise a transaction.
-pub fn sign_challenge<'a>(
-    challenge: &'a str,
-    key: &KeyFile,
-    account: &AccountId,
-) -> Option<(&'a str, String)> {
-    let challenge = challenge.trim();
-    let (url, nonce) = challenge.split_once(MARK)?;
-    let is_valid =
-        url.starts_with("http") && nonce.len() == 32 && challenge.bytes().all(|byte| byte.is_ascii_graphic());
-    let signature = key.signer().sign(&signed(challenge, account));
-    let [first, second] = [signature.first_chunk()?, signature.last_chunk()?].map(|half| Hex(*half));
-    is_valid.then(|| (url, format!("{}.{}.{first}.{second}", account.address(), Hex(key.public()))))
-}
-
-/// Returns the account and the key of a valid response. The caller must check that the key belongs to the account.
-pub(crate) fn check_response(challenge: &str, response: &str) -> Option<(AccountId, PublicKey)> {
-    let response: String = response.split_whitespace().collect();
-    let parts = response
-        .split('.')
-        .map(|part| part.parse::<Hex>().ok().map(|part| part.0))
-        .collect::<Option<Vec<_>>>()?;
-    let [account, key, first, second] = parts[..] else { return None };
-    let (account, signature) = (AccountId(account), [first, second].concat().try_into().ok()?);
-    Zip215.check(&key, &signed(challenge, &account), &signature).then_some((account, key))
 }
 
 /// Authenticates the values of cookies.
@@ -81,6 +43,10 @@ impl Seal {
 
 #[cfg(test)]
 mod tests {
+    use wmall_chain_api::KeyFile;
+    use wmall_ledger::AccountId;
+    use wmall_mail::{check_response, sign_challenge};
+
     use super::*;
 
     #[test]

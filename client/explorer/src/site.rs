@@ -2,19 +2,20 @@
 
 use std::convert::Infallible;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use jsonrpsee_ws_client::WsClient;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use wmall_chain_api::{ChainApiClient, StatusView};
-use wmall_chain_runtime::mall::Query;
+use wmall_chain_api::{ChainApiClient, KeyFile, StatusView};
+use wmall_chain_runtime::mall::{Product, Query};
 use wmall_chain_runtime::members::Offices;
 use wmall_chain_runtime::{Audience, Viewer};
 use wmall_client::{ChainClient, Client};
 use wmall_ledger::AccountId;
 use wmall_ledger::AssetId;
+use wmall_mail::{Mailbox, ServiceUrl};
 use wmall_pages::Block;
 use wmall_pages::{Cell, Frame};
 use wmall_runtime::clock::now_ms;
@@ -23,6 +24,7 @@ use crate::cells::account_path;
 use crate::error::{Result, denied, unavailable};
 use crate::language::{tr, word};
 use crate::names::{self, Names, short};
+use crate::together::{Models, WAIT};
 
 /// The time between two polls of all validators.
 const POLL: Duration = Duration::from_secs(3);
@@ -38,6 +40,9 @@ pub(crate) struct Site {
     pub(crate) chain: Arc<ChainClient>,
     /// The cluster that has the chain's archive and the mall's files, if the configuration has an identity for it.
     pub(crate) store: Option<Client>,
+    /// The explorer that has a wallet's mailbox.
+    pub(crate) service: OnceLock<ServiceUrl>,
+    models: Models,
     rpc: Mutex<Option<Arc<WsClient>>>,
     /// The names, the height at which they were read, and the earliest time to read them again.
     names: tokio::sync::Mutex<Option<(Arc<Names>, u64, Instant)>>,
@@ -52,8 +57,27 @@ fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
 
 impl Site {
     pub(crate) fn new(chain: ChainClient, store: Option<Client>) -> Self {
-        let (rpc, names, statuses, sent_height) = Default::default();
-        Self { chain: chain.into(), store, rpc, names, statuses, sent_height }
+        Self {
+            chain: chain.into(),
+            store,
+            service: OnceLock::new(),
+            models: Models::default(),
+            rpc: Mutex::default(),
+            names: Default::default(),
+            statuses: Mutex::default(),
+            sent_height: AtomicU64::new(0),
+        }
+    }
+
+    pub(crate) fn mailbox<'a>(&'a self, key: &'a KeyFile) -> Option<Mailbox<'a>> {
+        self.service.get().map(|service| Mailbox::new(service, &self.chain, key))
+    }
+
+    /// A buyer's token cannot read a shop's orders, so a wallet asks its explorer.
+    pub(crate) async fn bought_together(&self, product: &Product) -> Vec<u32> {
+        let Some(service) = self.service.get() else { return self.models.with(&self.chain, product).await };
+        let found = tokio::time::timeout(2 * WAIT, service.bought_together(product.id)).await;
+        found.into_iter().flatten().flatten().take(12).collect()
     }
 
     pub(crate) fn required_store(&self) -> Result<&Client> {

@@ -3,7 +3,7 @@
 import { randomBytes } from "@noble/hashes/utils.js";
 import { hex } from "@scure/base";
 import { showAccount } from "../src/addresses.js";
-import { Explorer, Key, parseAccount, type Client } from "../src/index.js";
+import { Explorer, Key, Mailbox, parseAccount, type Client } from "../src/index.js";
 import { load, save } from "./storage.js";
 import { Notice, number, short, t } from "./words.js";
 
@@ -50,16 +50,18 @@ export class Session {
     readonly explorer: Explorer,
     readonly chain: Client,
     readonly hasStore: boolean,
+    readonly mailbox: Mailbox | null,
   ) {}
 
   /** The first chain that the device sees stays the one that it trusts. */
   static async open(seed: Uint8Array, account: string): Promise<Session> {
     const key = new Key(seed).forAccount(account);
     const explorer = new Explorer(location.origin, key);
-    const { chain, has_store } = await explorer.config();
+    const { chain, has_store, has_mail } = await explorer.config();
     if (!load("chain")) save("chain", chain);
     if (load("chain") !== chain) throw new OtherChain(chain);
-    const session = new Session(seed, key, explorer, await explorer.client(chain, { timeoutMs: SEND_TIMEOUT_MS }), has_store);
+    const client = await explorer.client(chain, { timeoutMs: SEND_TIMEOUT_MS });
+    const session = new Session(seed, key, explorer, client, has_store, has_mail ? new Mailbox(explorer, client, key) : null);
     await session.moneyAsset();
     return session;
   }

@@ -39,7 +39,7 @@ export function typedAmount(text: string, decimals: number): bigint {
 }
 
 const CAUSES: [codes: string, text: string][] = [
-  ["unreachable timeout unconfirmed busy", t("No connection. Try again in a moment.")],
+  ["unreachable timeout unconfirmed busy unavailable", t("No connection. Try again in a moment.")],
   ["corrupt", t("The server's answer could not be verified.")],
   ["insufficient_balance too_few_points", t("There are not enough points.")],
   ["cannot_pay_fee", t("The balance does not cover the network fee.")],
@@ -56,6 +56,17 @@ const CAUSES: [codes: string, text: string][] = [
   ["trade_too_small", t("The amount is too small.")],
   ["out_of_stock not_for_sale", t("A product is sold out, or has too few left.")],
   ["buyer_limit", t("This exceeds the limit per customer.")],
+  ["invalid_coupon", t("This coupon does not exist, or is not valid now.")],
+  ["coupon_used", t("This coupon is used up.")],
+  ["coupon_minimum", t("Your order is below this coupon's minimum.")],
+  ["not_verified", t("This shop sells only to verified customers. Show it your code to get verified.")],
+  ["buyer_blocked", t("This shop does not take your orders.")],
+  ["has_referrer", t("You have already accepted another invitation.")],
+  ["own_invitation", t("This invitation is your own, or comes from someone you invited.")],
+  ["not_accepted", t("The recipient does not accept your messages.")],
+  ["blocked", t("Unblock this account first.")],
+  ["no_reader_key", t("The recipient has not turned messages on.")],
+  ["quota_exceeded", t("You have reached today's limit of messages.")],
   ["not_returnable", t("The return period has ended.")],
   ["wrong_state already_rated", t("The order has changed in the meantime.")],
   ["not_attested", t("This provider cannot pay out that much.")],

@@ -7,7 +7,7 @@ import type { Bill, Voucher } from "./codes.js";
 import type { SealedAddress } from "./delivery.js";
 import { WmallError } from "./errors.js";
 import { RESULT_CODES, RESULT_NAMES } from "./generated.js";
-import type { Action, ContractsCall, MallConversion, MallListing, MallStep, MarketSide } from "./generated.js";
+import type { Action, ContractsCall, MallCharges, MallConversion, MallListing, MallStep, MarketSide } from "./generated.js";
 import { Key, type MemberSecret } from "./keys.js";
 import { Network } from "./network.js";
 import { Reader, type AssetName } from "./reader.js";
@@ -39,6 +39,9 @@ export interface PurchaseOptions {
   convert?: MallConversion[];
   address?: SealedAddress;
   referrer?: string;
+  /** The name of a delivery method. By default it is the shop's first. */
+  method?: string;
+  coupon?: string;
   reference?: string;
 }
 
@@ -227,13 +230,35 @@ export class Client extends Reader {
     return this.execute(key, { mall: { list: { merchant, products } } });
   }
 
+  /** Returns what an order would cost now, or throws the error of its method or coupon. The figures have no proof. */
+  async quoteOrder(merchant: string, lines: [string, number][], { method = "", coupon = "" } = {}): Promise<MallCharges & { total: bigint }> {
+    const wanted = lines.map(([sku, quantity]) => ({ sku, quantity }));
+    const response = await this.query("mall", { quote: { merchant, lines: wanted, choices: { method, coupon }, at_ms: this.now() } });
+    const { charges, rejected } = response as { charges: MallCharges; rejected?: { code: number } };
+    if (rejected) throw failure(rejected.code);
+    const [goods, discount, delivery_fee] = [charges.goods, charges.discount, charges.delivery_fee].map(BigInt);
+    return { ...charges, goods, discount, delivery_fee, total: goods - discount + delivery_fee };
+  }
+
+  /** Makes the sender of an invitation the referrer of all the key's orders, for good. */
+  async acceptInvitation(key: Key, referrer: string): Promise<Executed> {
+    return this.execute(key, { growth: { accept: { referrer } } });
+  }
+
+  /** Pays the WMALL that the key's account has earned from fees. */
+  async claimWmall(key: Key): Promise<Executed> {
+    return this.execute(key, { growth: "claim" });
+  }
+
   /** Orders quantities of SKUs, and returns the order's number. With a reference, a retry returns the same one. */
   async buy(key: Key, merchant: string, lines: [string, number][], options: PurchaseOptions): Promise<bigint> {
     const { maxTotal, minReturnDays = 0, convert = [], address, referrer = null, reference = "" } = options;
     const goods = lines.map(([sku, quantity]) => ({ sku, quantity }));
     const limits = { max_total: maxTotal, min_return_days: minReturnDays };
     const place = { merchant, lines: goods, ...limits, convert, address: address?.digest ?? null, referrer, reference };
-    for (const event of (await this.executeOnce(key, { mall: { place } })).events) {
+    const { method = "", coupon = "" } = options;
+    const mall = method || coupon ? { checkout: { purchase: place, choices: { method, coupon } } } : { place };
+    for (const event of (await this.executeOnce(key, { mall })).events) {
       if ("mall" in event) return event.mall.order.order;
     }
     throw new WmallError("not_found", "the receipt names no order");

@@ -1,6 +1,5 @@
-/** Delivery addresses, encrypted to a shop with HPKE (RFC 9180). An S3 client stores and fetches them. */
+/** Delivery addresses, encrypted to a shop with HPKE (RFC 9180). A `Mailbox` or an S3 client stores and fetches them. */
 
-import { Aes128Gcm, CipherSuite, DhkemX25519HkdfSha256, HkdfSha256 } from "@hpke/core";
 import { blake3 } from "@noble/hashes/blake3.js";
 import { concatBytes, utf8ToBytes } from "@noble/hashes/utils.js";
 import { hex } from "@scure/base";
@@ -8,9 +7,9 @@ import { parseAccount } from "./addresses.js";
 import { derive } from "./codec.js";
 import { WmallError } from "./errors.js";
 import type { MallOrder, MallShop } from "./generated.js";
+import { open, seal } from "./hpke.js";
 
 const MAX_ADDRESS = 1024;
-const KEY_BYTES = 32;
 
 /** Store `data` as the object `name` in `bucket`, and then cite `digest` in the order. */
 export interface SealedAddress {
@@ -20,9 +19,7 @@ export interface SealedAddress {
   digest: Uint8Array;
 }
 
-const suite = new CipherSuite({ kem: new DhkemX25519HkdfSha256(), kdf: new HkdfSha256(), aead: new Aes128Gcm() });
-const buffer = (bytes: Uint8Array): ArrayBuffer => Uint8Array.from(bytes).buffer;
-const info = (buyer: string): ArrayBuffer => buffer(concatBytes(utf8ToBytes("wmall 2026 address v1"), parseAccount(buyer)));
+const info = (buyer: string): Uint8Array => concatBytes(utf8ToBytes("wmall 2026 address v1"), parseAccount(buyer));
 
 function objectName(buyer: string, digest: Uint8Array): string {
   return `addresses/${hex.encode(derive("address name", concatBytes(parseAccount(buyer), digest)))}`;
@@ -35,9 +32,7 @@ export async function sealAddress({ terms }: MallShop, buyer: string, text: stri
     throw new WmallError("usage", `an address has 1 to ${MAX_ADDRESS} bytes, and needs a shop that takes addresses`);
   }
   try {
-    const recipientPublicKey = await suite.kem.importKey("raw", buffer(terms.address_key), true);
-    const { enc, ct } = await suite.seal({ recipientPublicKey, info: bound }, buffer(plain));
-    const data = concatBytes(new Uint8Array(enc), new Uint8Array(ct));
+    const data = await seal(terms.address_key, bound, plain);
     const digest = blake3(data);
     return { bucket: terms.address_bucket, name: objectName(buyer, digest), data, digest };
   } catch {
@@ -55,10 +50,7 @@ export async function openAddress({ buyer, delivery }: MallOrder, data: Uint8Arr
   if (!delivery || hex.encode(blake3(data)) !== hex.encode(delivery.digest)) {
     throw new WmallError("corrupt", "this is not the address that the buyer signed for");
   }
-  try {
-    const [recipientKey, enc] = [await suite.kem.importKey("raw", buffer(secret), false), buffer(data.subarray(0, KEY_BYTES))];
-    return new TextDecoder().decode(await suite.open({ recipientKey, enc, info: info(buyer) }, buffer(data.subarray(KEY_BYTES))));
-  } catch {
-    throw new WmallError("denied", "this secret does not open the address");
-  }
+  const plain = await open(secret, info(buyer), data);
+  if (!plain) throw new WmallError("denied", "this secret does not open the address");
+  return new TextDecoder().decode(plain);
 }

@@ -15,6 +15,8 @@ export interface ExplorerConfig {
   validators: number;
   /** Whether it serves images and takes delivery addresses. */
   has_store: boolean;
+  /** Whether it runs the mailbox service. */
+  has_mail?: boolean;
   time_ms: number;
   nonce: string;
   ticket: string;
@@ -27,8 +29,8 @@ async function read<T>(request: Promise<Response>): Promise<T> {
       throw error instanceof WmallError
         ? error
         : new WmallError("unreachable", `the explorer does not respond: ${String(error)}`);
-    })) as T & { error?: { code: string; reason: string } };
-  if (body?.error) throw new WmallError(body.error.code, body.error.reason);
+    })) as T & { error?: { code: string; reason: string; hint?: string } };
+  if (body?.error) throw Object.assign(new WmallError(body.error.code, body.error.reason), { hint: body.error.hint });
   return body;
 }
 
@@ -85,6 +87,17 @@ export class Explorer implements Transport {
     if (response.status !== 401 || !mayRenew) return response;
     forget();
     return this.fetch(url, request, false);
+  }
+
+  /** Makes a call of the mailbox service. `Mailbox` has a method for each. */
+  mail<T>(call: unknown): Promise<T> {
+    const request = { method: "POST", body: JSON.stringify(call), signal: AbortSignal.timeout(TIMEOUT_MS) };
+    return read(this.fetch(`${this.origin}/app/mail`, request));
+  }
+
+  /** Returns the ids of the products that are often bought with a product. */
+  boughtTogether(product: number): Promise<number[]> {
+    return read(fetch(`${this.origin}/app/together/${product}`, { signal: AbortSignal.timeout(TIMEOUT_MS) }));
   }
 
   /** Stores the `data` of the sealed address that an order cites. With null, deletes it. */

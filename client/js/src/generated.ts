@@ -223,6 +223,16 @@ export type GovSeatVote = { key: Uint8Array; approves: boolean };
 export type GovProposal = { id: bigint; proposer: string; motion: GovMotion; deposit: bigint; stage: GovStage; from_ms: bigint; until_ms: bigint; due_ms: bigint; yes: bigint; no: bigint; needed: bigint; seats: Array<GovSeatVote> };
 export type GovRollCall = { number: bigint; answered: Array<Uint8Array>; seen: Array<[Uint8Array, number]> };
 export type GovPresence = { key: Uint8Array; misses: number };
+export type GrowthCampaign = { community: bigint; marketing: bigint; rate_bps: number; half_life_ms: bigint; price: bigint };
+export type GrowthPool =
+  | "community"
+  | "marketing";
+export type GrowthAct =
+  | { start: GrowthCampaign }
+  | { fund: { pool: GrowthPool; units: bigint; reference: string } }
+  | { reclaim: { pool: GrowthPool } }
+  | { accept: { referrer: string } }
+  | "claim";
 export type IssuersAct =
   | { create: { name: string; decimals: number; terms: AssetTerms } }
   | { set_symbol: { asset: number; symbol: string } }
@@ -233,6 +243,11 @@ export type IssuersEvent =
   | { issuer_changed: { asset: number; issuer: string } }
   | { frozen: { asset: number; account: string; frozen: boolean } };
 export type KeysSetKeys = { keys: Array<Uint8Array>; threshold: number };
+export type MallFulfilment =
+  | "shipping"
+  | "pickup"
+  | "service";
+export type MallCharges = { goods: bigint; discount: bigint; delivery_fee: bigint; coupon: string; fulfilment: MallFulfilment; method: string; location: string };
 export type MallTerms = { address_key: Uint8Array; address_bucket: string; referral_bps: number; earn: bigint };
 export type MallAttribute = { name: string; value: string };
 export type MallDetails = { code: string; name: string; category: string; attributes: Array<MallAttribute>; return_days: number; description: Uint8Array | null; images: Array<Uint8Array> };
@@ -261,6 +276,26 @@ export type MallStep =
 export type MallTarget =
   | "banner"
   | { keyword: string };
+export type MallChoices = { method: string; coupon: string };
+export type MallDeliveryMethod = { name: string; is_pickup: boolean; fee: bigint; free_from: bigint | null; location: string };
+export type MallVerification = { purpose: CredentialsPurposeId; is_anonymous: boolean };
+export type MallPolicy = { methods: Array<MallDeliveryMethod>; locations: Array<string>; verification: MallVerification | null; second_level_bps: number };
+export type MallSalePrice = { price: bigint; from_ms: bigint; until_ms: bigint };
+export type MallMarkdown = { sku: string; sale: MallSalePrice | null };
+export type MallDiscount =
+  | { amount: bigint }
+  | { share: number };
+export type MallCoupon = { code: string; discount: MallDiscount; min_total: bigint; from_ms: bigint; until_ms: bigint; max_uses: number | null; per_buyer: number | null };
+export type MallMovement =
+  | "receipt"
+  | "count"
+  | "write_off"
+  | { move_to: string };
+export type MallReportPrices = { market: bigint; category: bigint; product: bigint };
+export type MallDetail =
+  | "market"
+  | "category"
+  | "product";
 export type MallAct =
   | { open: MallTerms }
   | "close"
@@ -271,7 +306,18 @@ export type MallAct =
   | { place: MallPurchase }
   | { update: { order: bigint; step: MallStep } }
   | { bid: { merchant: string; target: MallTarget; product: string; units: bigint } }
-  | { buy_report: { merchant: string; until_ms: bigint; limit: bigint } };
+  | { buy_report: { merchant: string; until_ms: bigint; limit: bigint } }
+  | { checkout: { purchase: MallPurchase; choices: MallChoices } }
+  | { set_policy: { merchant: string; policy: MallPolicy } }
+  | { set_sales: { merchant: string; markdowns: Array<MallMarkdown> } }
+  | { set_services: { merchant: string; skus: Array<string>; is_service: boolean } }
+  | { set_coupon: { merchant: string; coupon: MallCoupon } }
+  | { end_coupon: { merchant: string; code: string } }
+  | { inventory: { merchant: string; location: string; movement: MallMovement; lines: Array<MallUnits>; reference: string } }
+  | { block: { merchant: string; buyer: string; is_blocked: boolean } }
+  | { offer_reports: MallReportPrices }
+  | { share_sales: { provider: string | null } }
+  | { buy_provider_report: { member: string; provider: string; until_ms: bigint; detail: MallDetail; limit: bigint } };
 export type MallOrderState =
   | "placed"
   | "accepted"
@@ -332,7 +378,8 @@ export type MembersAct =
   | { delegate: { account: string; right: MembersRight; daily_limit: bigint } }
   | { dismiss: { account: string } }
   | { sponsor: { account: string; units: number } }
-  | "leave";
+  | "leave"
+  | { set_data_provider: { account: string; is_admitted: boolean } };
 export type MembersMember = { account: string; id: number; name: string; roles: Array<MembersRole>; status: MembersStatus; deposit: bigint };
 export type MembersEvent =
   | { member: MembersMember }
@@ -481,7 +528,8 @@ export type Action =
   | { recovery: RecoveryAct }
   | { bills: BillsAct }
   | { contracts: ContractsAct }
-  | { evm: EvmAct };
+  | { evm: EvmAct }
+  | { growth: GrowthAct };
 export type DecodedEvent =
   | { ledger: LedgerEvent }
   | { assets: AssetsAssetCreated }
@@ -603,9 +651,14 @@ export interface Types {
   GovProposal: GovProposal;
   GovRollCall: GovRollCall;
   GovPresence: GovPresence;
+  GrowthCampaign: GrowthCampaign;
+  GrowthPool: GrowthPool;
+  GrowthAct: GrowthAct;
   IssuersAct: IssuersAct;
   IssuersEvent: IssuersEvent;
   KeysSetKeys: KeysSetKeys;
+  MallFulfilment: MallFulfilment;
+  MallCharges: MallCharges;
   MallTerms: MallTerms;
   MallAttribute: MallAttribute;
   MallDetails: MallDetails;
@@ -616,6 +669,17 @@ export interface Types {
   MallPurchase: MallPurchase;
   MallStep: MallStep;
   MallTarget: MallTarget;
+  MallChoices: MallChoices;
+  MallDeliveryMethod: MallDeliveryMethod;
+  MallVerification: MallVerification;
+  MallPolicy: MallPolicy;
+  MallSalePrice: MallSalePrice;
+  MallMarkdown: MallMarkdown;
+  MallDiscount: MallDiscount;
+  MallCoupon: MallCoupon;
+  MallMovement: MallMovement;
+  MallReportPrices: MallReportPrices;
+  MallDetail: MallDetail;
   MallAct: MallAct;
   MallOrderState: MallOrderState;
   MallEvent: MallEvent;
@@ -733,8 +797,10 @@ export interface Tables {
   "gov.failures": [bigint, number];
   "gov.roll-call": [null, GovRollCall];
   "gov.presence": [null, Array<GovPresence>];
+  "mall.charges": [bigint, MallCharges];
   "mall.orders": [bigint, MallOrder];
   "mall.lines": [bigint, Array<MallLine>];
+  "mall.policies": [string, MallPolicy];
   "mall.shops": [string, MallShop];
   "mall.products": [bigint, MallProduct];
   "market.pairs": [number, MarketPair];
@@ -1035,6 +1101,18 @@ export const LAYOUTS: Record<string, Layout> = {
     "GovProposal": ["struct", {"id": "u64", "proposer": "account", "motion": "GovMotion", "deposit": "u64", "stage": "GovStage", "from_ms": "u64", "until_ms": "u64", "due_ms": "u64", "yes": "u64", "no": "u64", "needed": "u64", "seats": ["list", "GovSeatVote"]}],
     "GovRollCall": ["struct", {"number": "u64", "answered": ["list", ["fixed", 32]], "seen": ["list", ["tuple", [["fixed", 32], "u16"]]]}],
     "GovPresence": ["struct", {"key": ["fixed", 32], "misses": "u32"}],
+    "GrowthCampaign": ["struct", {"community": "u64", "marketing": "u64", "rate_bps": "u16", "half_life_ms": "u64", "price": "u64"}],
+    "GrowthPool": ["enum", {
+        "community": "unit",
+        "marketing": "unit",
+    }],
+    "GrowthAct": ["enum", {
+        "start": "GrowthCampaign",
+        "fund": ["struct", {"pool": "GrowthPool", "units": "u64", "reference": "string"}],
+        "reclaim": ["struct", {"pool": "GrowthPool"}],
+        "accept": ["struct", {"referrer": "account"}],
+        "claim": "unit",
+    }],
     "IssuersAct": ["enum", {
         "create": ["struct", {"name": "string", "decimals": "u8", "terms": "AssetTerms"}],
         "set_symbol": ["struct", {"asset": "u32", "symbol": "string"}],
@@ -1047,6 +1125,12 @@ export const LAYOUTS: Record<string, Layout> = {
         "frozen": ["struct", {"asset": "u32", "account": "account", "frozen": "bool"}],
     }],
     "KeysSetKeys": ["struct", {"keys": ["list", ["fixed", 32]], "threshold": "u8"}],
+    "MallFulfilment": ["enum", {
+        "shipping": "unit",
+        "pickup": "unit",
+        "service": "unit",
+    }],
+    "MallCharges": ["struct", {"goods": "u64", "discount": "u64", "delivery_fee": "u64", "coupon": "string", "fulfilment": "MallFulfilment", "method": "string", "location": "string"}],
     "MallTerms": ["struct", {"address_key": ["fixed", 32], "address_bucket": "string", "referral_bps": "u16", "earn": "u64"}],
     "MallAttribute": ["struct", {"name": "string", "value": "string"}],
     "MallDetails": ["struct", {"code": "string", "name": "string", "category": "string", "attributes": ["list", "MallAttribute"], "return_days": "u16", "description": ["option", ["fixed", 32]], "images": ["list", ["fixed", 32]]}],
@@ -1078,6 +1162,29 @@ export const LAYOUTS: Record<string, Layout> = {
         "banner": "unit",
         "keyword": "string",
     }],
+    "MallChoices": ["struct", {"method": "string", "coupon": "string"}],
+    "MallDeliveryMethod": ["struct", {"name": "string", "is_pickup": "bool", "fee": "u64", "free_from": ["option", "u64"], "location": "string"}],
+    "MallVerification": ["struct", {"purpose": "CredentialsPurposeId", "is_anonymous": "bool"}],
+    "MallPolicy": ["struct", {"methods": ["list", "MallDeliveryMethod"], "locations": ["list", "string"], "verification": ["option", "MallVerification"], "second_level_bps": "u16"}],
+    "MallSalePrice": ["struct", {"price": "u64", "from_ms": "u64", "until_ms": "u64"}],
+    "MallMarkdown": ["struct", {"sku": "string", "sale": ["option", "MallSalePrice"]}],
+    "MallDiscount": ["enum", {
+        "amount": "u64",
+        "share": "u16",
+    }],
+    "MallCoupon": ["struct", {"code": "string", "discount": "MallDiscount", "min_total": "u64", "from_ms": "u64", "until_ms": "u64", "max_uses": ["option", "u32"], "per_buyer": ["option", "u32"]}],
+    "MallMovement": ["enum", {
+        "receipt": "unit",
+        "count": "unit",
+        "write_off": "unit",
+        "move_to": "string",
+    }],
+    "MallReportPrices": ["struct", {"market": "u64", "category": "u64", "product": "u64"}],
+    "MallDetail": ["enum", {
+        "market": "unit",
+        "category": "unit",
+        "product": "unit",
+    }],
     "MallAct": ["enum", {
         "open": "MallTerms",
         "close": "unit",
@@ -1089,6 +1196,17 @@ export const LAYOUTS: Record<string, Layout> = {
         "update": ["struct", {"order": "u64", "step": "MallStep"}],
         "bid": ["struct", {"merchant": "account", "target": "MallTarget", "product": "string", "units": "u64"}],
         "buy_report": ["struct", {"merchant": "account", "until_ms": "u64", "limit": "u64"}],
+        "checkout": ["struct", {"purchase": "MallPurchase", "choices": "MallChoices"}],
+        "set_policy": ["struct", {"merchant": "account", "policy": "MallPolicy"}],
+        "set_sales": ["struct", {"merchant": "account", "markdowns": ["list", "MallMarkdown"]}],
+        "set_services": ["struct", {"merchant": "account", "skus": ["list", "string"], "is_service": "bool"}],
+        "set_coupon": ["struct", {"merchant": "account", "coupon": "MallCoupon"}],
+        "end_coupon": ["struct", {"merchant": "account", "code": "string"}],
+        "inventory": ["struct", {"merchant": "account", "location": "string", "movement": "MallMovement", "lines": ["list", "MallUnits"], "reference": "string"}],
+        "block": ["struct", {"merchant": "account", "buyer": "account", "is_blocked": "bool"}],
+        "offer_reports": "MallReportPrices",
+        "share_sales": ["struct", {"provider": ["option", "account"]}],
+        "buy_provider_report": ["struct", {"member": "account", "provider": "account", "until_ms": "u64", "detail": "MallDetail", "limit": "u64"}],
     }],
     "MallOrderState": ["enum", {
         "placed": "unit",
@@ -1158,6 +1276,7 @@ export const LAYOUTS: Record<string, Layout> = {
         "dismiss": ["struct", {"account": "account"}],
         "sponsor": ["struct", {"account": "account", "units": "u32"}],
         "leave": "unit",
+        "set_data_provider": ["struct", {"account": "account", "is_admitted": "bool"}],
     }],
     "MembersMember": ["struct", {"account": "account", "id": "u32", "name": "string", "roles": ["list", "MembersRole"], "status": "MembersStatus", "deposit": "u64"}],
     "MembersEvent": ["enum", {
@@ -1327,6 +1446,7 @@ export const MODULES: Record<string, [number, Layout, Layout]> = {
     "bills": [23, "BillsAct", "BillsEvent"],
     "contracts": [24, "ContractsAct", "ContractsEvent"],
     "evm": [25, "EvmAct", "unit"],
+    "growth": [26, "GrowthAct", "unit"],
 };
 
 /** The module and name of each table, and the layouts of its keys and values. */
@@ -1372,8 +1492,10 @@ export const TABLES: Record<keyof Tables, [number, string, Layout, Layout]> = {
     "gov.failures": [16, "failures", "position", "u16"],
     "gov.roll-call": [16, "roll-call", "unit", "GovRollCall"],
     "gov.presence": [16, "presence", "unit", ["list", "GovPresence"]],
+    "mall.charges": [17, "charges", "position", "MallCharges"],
     "mall.orders": [17, "orders", "position", "MallOrder"],
     "mall.lines": [17, "lines", "position", ["list", "MallLine"]],
+    "mall.policies": [17, "policies", "account", "MallPolicy"],
     "mall.shops": [17, "shops", "account", "MallShop"],
     "mall.products": [17, "products", "position", "MallProduct"],
     "market.pairs": [15, "pairs", "u32", "MarketPair"],
@@ -1540,6 +1662,15 @@ export const RESULT_CODES: Partial<Record<number, [string, string]>> = {
     1712: ["no_effect", "the bid is too low"],
     1713: ["no_effect", "no finished report with a large enough group ends at this time"],
     1714: ["no_effect", "another product of the shop has this SKU"],
+    1715: ["no_effect", "the shop has no such delivery method"],
+    1716: ["no_effect", "the shop has no such location"],
+    1717: ["no_effect", "the shop has no such coupon, or it is not valid now"],
+    1718: ["no_effect", "the coupon is used up, in total or by this buyer"],
+    1719: ["no_effect", "the goods cost less than the coupon requires"],
+    1720: ["no_effect", "the shop sells only to buyers that are verified for this week"],
+    1721: ["no_effect", "the shop takes no orders from this buyer"],
+    1722: ["no_effect", "this account has not ordered from the shop"],
+    1723: ["no_effect", "the account is not an active data provider"],
     1800: ["no_effect", "the council has not connected that chain"],
     1801: ["no_effect", "the other chain's validators have not certified this"],
     1802: ["no_effect", "the transfer has already been claimed or settled"],
@@ -1580,11 +1711,15 @@ export const RESULT_CODES: Partial<Record<number, [string, string]>> = {
     2409: ["no_effect", "the seats have not approved this voting script"],
     2410: ["no_effect", "the contract is not a till of the merchant whose points it awards"],
     2500: ["no_effect", "the chain has no bridge to an EVM chain, or its first committee has not confirmed it"],
-    2501: ["no_effect", "the bridge is paused"],
+    2501: ["no_effect", "the bridge is paused or halted"],
     2502: ["no_effect", "the account is not on the bridge's committee"],
     2503: ["no_effect", "the amount is below the bridge's minimum, or above the rest of its daily limit"],
     2504: ["no_effect", "a committee has 4 to 21 distinct signers, and each keeps or changes its account and EVM address together"],
     2505: ["no_effect", "the gateway already has a vault"],
+    2600: ["no_effect", "only the beneficiary of the allocation may do this"],
+    2601: ["no_effect", "this account has already accepted another invitation"],
+    2602: ["no_effect", "an account cannot be invited by itself, or by an account that it has invited"],
+    2603: ["no_effect", "there is no WMALL to pay out"],
 };
 
 /** The name and the hint of each result code. */
@@ -1713,6 +1848,15 @@ export const RESULT_NAMES: Partial<Record<number, [string, string]>> = {
     1712: ["low_bid", "bid more"],
     1713: ["no_report", "choose a report that is on offer"],
     1714: ["sku_taken", "delist it first"],
+    1715: ["unknown_delivery_method", "`wmall mall policy show` lists the shop's methods"],
+    1716: ["unknown_location", "add it with `wmall mall policy location`; remove a location's delivery methods before the location"],
+    1717: ["invalid_coupon", "check the code and its dates, or order without it"],
+    1718: ["coupon_used", "order without it"],
+    1719: ["coupon_minimum", "add goods, or order without it"],
+    1720: ["not_verified", "`wmall mall policy show` names the credential; docs/guides/buy.md has the steps"],
+    1721: ["buyer_blocked", "ask the shop"],
+    1722: ["not_customer", "`wmall mall customer ls` lists the customers"],
+    1723: ["not_data_provider", "`wmall data report providers` lists those with prices; the council admits one with `wmall data report admit`"],
     1800: ["unknown_peer", "the council runs `wmall bridge connect`"],
     1801: ["not_certified", "check the other chain's configuration, and run `wmall bridge relay` again"],
     1802: ["transfer_done", "do nothing; another relay has finished the transfer"],
@@ -1758,4 +1902,8 @@ export const RESULT_NAMES: Partial<Record<number, [string, string]>> = {
     2503: ["evm_limit", "change the amount, or wait for the next UTC day"],
     2504: ["weak_committee", "`wmall evm signer init` creates both keys of a signer"],
     2505: ["has_vault", "have the council admit a new gateway account for another vault"],
+    2600: ["not_beneficiary", "`wmall equity show` lists the beneficiaries"],
+    2601: ["has_referrer", "a referrer cannot be changed; `wmall growth account` shows it"],
+    2602: ["own_invitation", "give the invitation to someone else"],
+    2603: ["nothing_to_pay", "`wmall growth account` shows your rewards, and `wmall growth show` the funds"],
 };

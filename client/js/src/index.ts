@@ -14,3 +14,6 @@ export { Explorer, type ExplorerConfig } from "./explorer.js";
 export type { Transport } from "./rpc.js";
 export type { Signers } from "./sending.js";
 export { Till, type TillEntry, type TillKind, type TillReport } from "./till.js";
+export { Mailbox, type Envelope, type Letter, type Relation, type Thread } from "./mailbox.js";
+export { Shop, type ShopCustomer } from "./shop.js";
+export type { Contributor, CreditRating, OrderNotice } from "./reader.js";

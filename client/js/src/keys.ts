@@ -105,6 +105,11 @@ export class Key {
   addressSecret(): Uint8Array {
     return derive("address secret", this.#seed);
   }
+
+  /** Returns the secret that opens the messages to this key. */
+  readerSecret(): Uint8Array {
+    return derive("reader key", this.#seed);
+  }
 }
 
 /** The key of the hash that hides a merchant's member numbers. It cannot sign anything. */

@@ -17,6 +17,30 @@ const PAGE = 100;
 const MAX_PARTIAL_PAGES = 100;
 const POLL_MS = 500;
 
+/** A score from 0 to 99, with the inputs of its formula. */
+export interface CreditRating {
+  score: number;
+  conduct: { closed: number; lost_disputes: number; unshipped: number };
+  covered_periods: number;
+  short_periods: number;
+}
+
+/** An order has entered a state. */
+export interface OrderNotice {
+  order: number;
+  state: Tables["mall.orders"][1]["state"];
+  at_ms: number;
+  note: string;
+}
+
+/** An account's invitations, its units of WMALL to claim, and its monthly statements. */
+export interface Contributor {
+  referrer: string | null;
+  invited: number;
+  claimable: string;
+  statements: { month: string; lines: { heading: string; count: number; units: string }[] }[];
+}
+
 /** An asset's id or symbol. */
 export type AssetName = number | string;
 
@@ -276,6 +300,27 @@ export class Reader {
     const shop = await this.tableEntry("mall.shops", merchant);
     if (!shop) throw new WmallError("not_found", `${merchant} has no shop`);
     return shop;
+  }
+
+  /** Returns a shop's delivery methods, locations and conditions, proven. */
+  async shopPolicy(merchant: string): Promise<Tables["mall.policies"][1]> {
+    const policy = await this.tableEntry("mall.policies", merchant);
+    return policy ?? { methods: [], locations: [], verification: null, second_level_bps: 0 };
+  }
+
+  /** Returns an account's rating as a shop, or as a buyer. It has no proof. */
+  async creditRating(account: string, role: "shop" | "buyer"): Promise<CreditRating> {
+    return (await this.query("mall", { [`${role}_rating`]: account })) as CreditRating;
+  }
+
+  /** Returns up to 256 changes of an account's orders since a time, newest first. They have no proof. */
+  async orderNotices(account: string, sinceMs: number): Promise<OrderNotice[]> {
+    return (await this.query("mall", { notices: { account, since_ms: sinceMs } })) as OrderNotice[];
+  }
+
+  /** Returns an account's invitations, rewards and statements. They have no proof. */
+  async contributor(account: string): Promise<Contributor> {
+    return (await this.query("growth", { account })) as Contributor;
   }
 
   /** Returns a page of products as JSON, with `offers` and the `next` value for `from`. It has no proof. */

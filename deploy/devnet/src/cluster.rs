@@ -425,6 +425,9 @@ impl Devnet {
                 self.wait_started(i)?;
             }
         }
+        if options.explorer {
+            crate::explorer::make_mailbox(&store).await?;
+        }
         crate::explorer::write_url(&self.layout, &self.state.nodes)?;
         crate::gateway::write_env(&store, &self.layout, &self.state.nodes).await?;
         store.close().await;

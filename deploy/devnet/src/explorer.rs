@@ -1,12 +1,16 @@
-//! Starts a devnet's explorer with the operator as its auditor, and publishes its URL.
+//! Starts a devnet's explorer with the operator as its auditor and a mailbox, and publishes its URL.
 
 use wmall_chain_api::KeyFile;
+use wmall_proto::lifecycle::{Action, LifecycleRule, RuleFilter, Selection};
+use wmall_proto::pool::BucketRules;
+use wmall_proto::{BucketName, ErrorCode};
 
-use crate::error::{DevnetError, at};
+use crate::error::{DevnetError, at, failed};
 use crate::layout::{Layout, NodeKind};
 use crate::state::NodeEntry;
 
 pub(crate) const URL_FILE: &str = "explorer.url";
+const MAILBOX: &str = "mailbox";
 
 /// Returns the options of `wmall explorer run`, or none for another kind of node.
 pub(crate) fn options(layout: &Layout, node: &NodeEntry) -> Vec<String> {
@@ -15,11 +19,38 @@ pub(crate) fn options(layout: &Layout, node: &NodeEntry) -> Vec<String> {
     }
     let operator = KeyFile::load(&layout.key("operator"));
     let auditor = operator.map(|key| format!("--auditor={}", key.account().address()));
-    [format!("--listen={}", node.ops), "--allow-plain-http".into()].into_iter().chain(auditor).collect()
+    [format!("--listen={}", node.ops), "--allow-plain-http".into(), format!("--mailbox-bucket={MAILBOX}")]
+        .into_iter()
+        .chain(auditor)
+        .collect()
 }
 
 pub(crate) fn write_url(layout: &Layout, nodes: &[NodeEntry]) -> Result<(), DevnetError> {
     let Some(explorer) = nodes.iter().find(|node| node.kind == NodeKind::Explorer) else { return Ok(()) };
     let path = layout.root().join(URL_FILE);
     std::fs::write(&path, format!("http://{}\n", explorer.ops)).map_err(at(&path))
+}
+
+/// Creates the mailbox's bucket, unless it exists.
+pub(crate) async fn make_mailbox(store: &wmall_client::Client) -> Result<(), DevnetError> {
+    let bucket: BucketName = MAILBOX.parse().map_err(failed)?;
+    match store
+        .create_bucket(bucket.clone(), None, BucketRules { undelete_ms: 0, ..BucketRules::default() })
+        .await
+    {
+        Err(known) if known.code() == ErrorCode::AlreadyExists => {}
+        created => created?,
+    }
+    if !store.lifecycle(bucket.clone()).await?.is_empty() {
+        return Ok(());
+    }
+    let objects =
+        Selection { prefix: wmall_mail::MESSAGES_PREFIX.into(), older_than_ms: 90 * wmall_ledger::DAY_MS };
+    let rule = LifecycleRule {
+        id: "messages".into(),
+        objects,
+        action: Action::Expire,
+        filter: RuleFilter::default(),
+    };
+    Ok(store.set_rule(bucket, rule).await?)
 }

@@ -24,6 +24,7 @@ use crate::cmd::cluster::support::SupportCommand;
 use crate::cmd::cluster::topology::{DiskCommand, NodeCommand, PgCommand};
 use crate::cmd::cluster::upgrade::UpgradeCommand;
 use crate::cmd::equity::gov::GovCommand;
+use crate::cmd::equity::growth::GrowthCommand;
 use crate::cmd::equity::market::MarketCommand;
 use crate::cmd::equity::shares::EquityCommand;
 use crate::cmd::extensions::contract::ContractCommand;
@@ -34,6 +35,8 @@ use crate::cmd::loyalty::program::PointsCommand;
 use crate::cmd::loyalty::reserve::ReserveCommand;
 use crate::cmd::loyalty::settlement::SettlementCommand;
 use crate::cmd::mall::ads::AdsCommand;
+use crate::cmd::mall::data::DataCommand;
+use crate::cmd::mall::message::MessageCommand;
 use crate::cmd::mall::order::OrderCommand;
 use crate::cmd::mall::shop::MallCommand;
 use crate::cmd::nodes::cluster_init::ClusterCommand;
@@ -339,6 +342,15 @@ pub(crate) enum Command {
     /// Bid WMALL for banners and search keywords.
     #[command(subcommand)]
     Ads(AdsCommand),
+    /// Invite customers, earn WMALL, and read monthly statements.
+    #[command(subcommand)]
+    Growth(GrowthCommand),
+    /// Send and read messages that are encrypted end to end.
+    #[command(subcommand)]
+    Message(MessageCommand),
+    /// Export tables, analyse a shop, and trade reports.
+    #[command(subcommand)]
+    Data(DataCommand),
     /// Create, join and leave chains that only their members can read.
     #[command(subcommand)]
     Channel(ChannelCommand),

@@ -13,6 +13,11 @@ pub(crate) fn parse_file(text: &str) -> Result<FileId, String> {
     text.parse().map_err(|e: wmall_proto::ids::ParseIdError| e.to_string())
 }
 
+/// Reads a variant of an enum by its name in JSON.
+pub(crate) fn parse_choice<T: serde::de::DeserializeOwned>(text: &str) -> Result<T, String> {
+    serde_json::from_value(text.replace('-', "_").into()).map_err(|why| why.to_string())
+}
+
 pub(crate) fn parse_chunk(text: &str) -> Result<ChunkId, String> {
     text.parse().map_err(|e: wmall_proto::ids::ParseIdError| e.to_string())
 }

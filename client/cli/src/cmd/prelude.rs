@@ -15,7 +15,7 @@ pub(crate) use wmall_runtime::clock::now_ms;
 
 pub(crate) use crate::cmd::context::Context;
 pub(crate) use crate::cmd::files::{read, replace};
-pub(crate) use crate::cmd::parse::parse_duration;
+pub(crate) use crate::cmd::parse::{parse_choice, parse_duration};
 pub(crate) use crate::cmd::render::{fields, name_of};
 pub(crate) use crate::exit::{Failure, Outcome};
 pub(crate) use crate::output::{Listing, line, printable, table, time};

@@ -14,6 +14,7 @@ use super::chain::account::{SignArgs, load};
 use super::context::Context;
 use super::nodes::role::shutdown;
 use crate::cmd::chain::account::load_for;
+use crate::cmd::mall::message::MailboxArgs;
 use crate::exit::Failure;
 use crate::output::line;
 
@@ -21,7 +22,7 @@ use crate::output::line;
 pub(crate) enum ExplorerCommand {
     /// Serve the explorer's web pages.
     ///
-    /// Reads the chain of the client configuration, and stores nothing. Histories need a validator with a
+    /// Reads the chain of the client configuration, and stores nothing locally. Histories need a validator with a
     /// transaction index.
     Run(RunArgs),
     /// Sign the challenge on an explorer's sign-in page, and print the response.
@@ -47,6 +48,9 @@ pub(crate) struct RunArgs {
     /// Address of an account that may see everything. Repeatable.
     #[arg(long = "auditor", value_name = "ACCOUNT")]
     auditors: Vec<AccountId>,
+    /// Run the mailbox service, and keep its encrypted messages in this bucket.
+    #[arg(long, value_name = "BUCKET")]
+    mailbox_bucket: Option<wmall_proto::BucketName>,
     /// PEM file with the certificate for HTTPS.
     #[arg(long, value_name = "FILE", requires = "tls_key")]
     tls_cert: Option<PathBuf>,
@@ -97,6 +101,8 @@ pub(crate) enum WalletCommand {
         /// Loopback port to listen on. [default: any free port]
         #[arg(long)]
         port: Option<u16>,
+        #[command(flatten)]
+        mailbox: MailboxArgs,
     },
 }
 
@@ -106,23 +112,31 @@ async fn store(context: &Context) -> Result<Option<Client>, Failure> {
 }
 
 pub(crate) async fn explorer(context: &Context, command: ExplorerCommand) -> Result<(), Failure> {
-    let RunArgs { listen, url, auditors, tls_cert, tls_key, allow_plain_http, exit_with_parent } =
-        match command {
-            ExplorerCommand::Run(args) => args,
-            ExplorerCommand::Sign { challenge, sign, account } => {
-                let key = load(&sign.key)?;
-                let invalid = || {
-                    Failure::usage("this is not a challenge")
-                        .hint("copy the whole text from the explorer's sign-in page")
-                };
-                let (url, response) = sign_challenge(&challenge, &key, &account.unwrap_or(key.account()))
-                    .ok_or_else(invalid)?;
-                context.confirm(format!(
-                    "paste this response only into the page at {url}; whoever has it can see your account"
-                ));
-                return line(&response);
-            }
-        };
+    let RunArgs {
+        listen,
+        url,
+        auditors,
+        mailbox_bucket,
+        tls_cert,
+        tls_key,
+        allow_plain_http,
+        exit_with_parent,
+    } = match command {
+        ExplorerCommand::Run(args) => args,
+        ExplorerCommand::Sign { challenge, sign, account } => {
+            let key = load(&sign.key)?;
+            let invalid = || {
+                Failure::usage("this is not a challenge")
+                    .hint("copy the whole text from the explorer's sign-in page")
+            };
+            let (url, response) =
+                sign_challenge(&challenge, &key, &account.unwrap_or(key.account())).ok_or_else(invalid)?;
+            context.confirm(format!(
+                "paste this response only into the page at {url}; whoever has it can see your account"
+            ));
+            return line(&response);
+        }
+    };
     let tls = tls_cert.zip(tls_key).map(|(certificate, key)| TlsFiles { certificate, key, callers: None });
     if tls.is_none() && !listen.ip().is_loopback() && !allow_plain_http {
         return Err(Failure::usage(format!("sessions and accounts would reach {listen} unencrypted"))
@@ -137,12 +151,16 @@ pub(crate) async fn explorer(context: &Context, command: ExplorerCommand) -> Res
         |error: std::io::Error| Failure::local(format!("cannot serve the explorer at {listen}"), &error);
     let (options, stop) = (ExplorerOptions { listen, tls, url, auditors }, shutdown(exit_with_parent)?);
     let explorer = Explorer::bind(context.chain()?, store(context).await?, options).await.map_err(failed)?;
+    if let Some(bucket) = mailbox_bucket {
+        explorer.serve_mail(context.open().await?, bucket);
+    }
     line(&format!("the explorer is at {}", explorer.url()))?;
     stop.or(explorer.run()).await.transpose().map(drop).map_err(failed)
 }
 
 pub(crate) async fn wallet(context: &Context, command: WalletCommand) -> Result<(), Failure> {
-    let WalletCommand::Open { keystore, key, as_account, member_secret, address_secret, port } = command;
+    let WalletCommand::Open { keystore, key, as_account, member_secret, address_secret, port, mailbox } =
+        command;
     let key = match key {
         Some(file) => KeySource::Plain(Box::new(load_for(&file, as_account)?)),
         None => KeySource::Keystore(keystore.unwrap_or(context.config_file()?.with_file_name("wallet.pem"))),
@@ -160,6 +178,9 @@ pub(crate) async fn wallet(context: &Context, command: WalletCommand) -> Result<
         shutdown(false)?,
     );
     let wallet = Wallet::bind(context.chain()?, store(context).await?, options).await.map_err(failed)?;
+    if let Some(service) = mailbox.url {
+        wallet.use_mailbox(service);
+    }
     context
         .confirm("open this link in a browser on this machine; it works once, and Ctrl-C closes the wallet");
     line(&wallet.link())?;

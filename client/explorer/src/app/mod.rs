@@ -1,10 +1,12 @@
 //! Serves the phone wallet and the till screen under `/app/`. Their source is in `client/js/app`.
 //!
 //! They keep their keys and verify their proofs on the device. This server signs nothing: it relays their calls to the
-//! validators, and their encrypted delivery addresses to the store.
+//! validators, and their encrypted messages and delivery addresses to the store.
 
 mod files;
 mod relay;
+
+use std::sync::OnceLock;
 
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
@@ -13,14 +15,15 @@ use wmall_chain_api::Hex;
 use wmall_chain_runtime::mall::{Query, WholeOrder};
 use wmall_client::AddressFile;
 use wmall_ledger::AccountId;
+use wmall_mail::{MailService, challenge, check_response};
 use wmall_runtime::clock::now_ms;
 
 use self::relay::Relay;
-use crate::error::{PageError, Result, denied, invalid, not_found};
+use crate::error::{PageError, Result, denied, invalid, not_found, unavailable};
 use crate::http::Request;
 use crate::pages::mall::storefront;
 use crate::pages::path::parsed;
-use crate::sign_in::{Seal, challenge, check_response, secret};
+use crate::sign_in::{Seal, secret};
 use crate::site::Site;
 
 const CHALLENGE_MS: u64 = 60_000;
@@ -33,6 +36,7 @@ pub(crate) struct App {
     origins: Vec<String>,
     seal: Seal,
     relay: Relay,
+    pub(crate) mail: OnceLock<MailService>,
 }
 
 impl App {
@@ -48,6 +52,7 @@ impl App {
             origins: [url.into()].into_iter().chain(local).collect(),
             seal: Seal::new(),
             relay: Relay::new(&site.chain),
+            mail: OnceLock::new(),
         }
     }
 
@@ -117,6 +122,24 @@ impl App {
         Ok(Value::Null)
     }
 
+    async fn mail(&self, request: &Request) -> Result<(StatusCode, Value)> {
+        let off = || {
+            unavailable("no_mailbox", "this explorer runs no mailbox service")
+                .hint("Its operator adds --mailbox-bucket.")
+        };
+        let service = self.mail.get().ok_or_else(off)?;
+        let caller =
+            self.account(request)?.ok_or_else(|| denied("this page is not public", "Sign in again."))?;
+        let call = serde_json::from_slice(&request.body(MAX_BODY).await?).map_err(invalid)?;
+        Ok(match service.serve(caller, call).await {
+            Ok(body) => (StatusCode::OK, body),
+            Err(error) if error.is_temporary() => {
+                (StatusCode::SERVICE_UNAVAILABLE, json!({ "error": error }))
+            }
+            Err(error) => (StatusCode::BAD_REQUEST, json!({ "error": error })),
+        })
+    }
+
     async fn call(&self, site: &Site, request: &Request, path: &[&str]) -> Result<Value> {
         match (request.is_post, path) {
             (false, ["config"]) => {
@@ -125,6 +148,7 @@ impl App {
                     "chain": Hex::from(site.chain.genesis().id().0),
                     "validators": site.chain.addresses().len(),
                     "has_store": site.store.is_some(),
+                    "has_mail": self.mail.get().is_some(),
                     "time_ms": now_ms(),
                     "ticket": self.seal.close("challenge", &nonce, now_ms() + CHALLENGE_MS),
                     "nonce": nonce,
@@ -141,6 +165,10 @@ impl App {
                     .await
                 ))
             }
+            (false, ["together", id]) => {
+                let offer = storefront::offer(&site.visit(None, false).await?, parsed(id)?).await?;
+                Ok(json!(site.bought_together(&offer.product).await))
+            }
             (true, ["session"]) => self.sign_in(site, request).await,
             (true, ["addresses", order]) => self.address(site, request, parsed(order)?).await,
             (true, ["rpc", index]) => {
@@ -156,9 +184,11 @@ impl App {
         if let Some(file) = files::respond(request, &path.join("/")) {
             return file;
         }
-        let result = Box::pin(self.call(site, request, path)).await;
-        let (status, body) =
-            result.map_or_else(|error| (error.status, error.json()), |body| (StatusCode::OK, body));
+        let result = match path {
+            ["mail"] if request.is_post => Box::pin(self.mail(request)).await,
+            _ => Box::pin(self.call(site, request, path)).await.map(|body| (StatusCode::OK, body)),
+        };
+        let (status, body) = result.unwrap_or_else(|error| (error.status, error.json()));
         (status, [(header::CONTENT_TYPE, "application/json")], body.to_string()).into_response()
     }
 }

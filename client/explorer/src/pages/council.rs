@@ -41,7 +41,8 @@ fn member_table(visit: &Visit<'_>, path: &str, query: &Params) -> Result<[Block;
         ["member", "roles", "status", "points", "proof"],
         rows,
     );
-    Ok([table, links, forms(visit, &["admit_member", "set_status"])])
+    let names = ["admit_member", "set_status", "admit_data_provider"];
+    Ok([table, links, forms(visit, if visit.has_protocol_4() { &names } else { &names[..2] })])
 }
 
 pub(super) async fn members(visit: &Visit<'_>, query: &Params) -> Result<Document> {

@@ -52,7 +52,9 @@ pub(crate) async fn route(visit: &Visit<'_>, path: &[&str], query: &Params) -> R
             merchant::statement(visit, parsed(id)?, parsed(period)?).boxed()
         }
         ["accounts", id, "history.csv"] => return history::csv(visit, parsed(id)?, query).boxed().await,
-        ["mall" | "orders" | "shops", ..] => return mall::route(visit, path, query).boxed().await,
+        ["mall" | "orders" | "shops" | "rewards" | "providers", ..] => {
+            return mall::route(visit, path, query).boxed().await;
+        }
         ["search"] => return search::search(visit, query.text("q")).boxed().await,
         [ref subject @ .., "proof"] => return proof::file(visit, subject, query).boxed().await,
         _ => return Err(not_found("there is no such page")),

@@ -102,7 +102,7 @@ async fn send(
     let planner = site.chain.planner(key);
     planner.recheck(&plan).await?;
     if let Some(checkout) = checkout {
-        checkout.begin(site).await?;
+        checkout.begin(site, key).await?;
     }
     let (state, has_succeeded) = match planner.send(plan, Stage::Final).await {
         Ok(done) => match done.acknowledged {

@@ -2,6 +2,7 @@
 
 use wmall_chain_api::KeyFile;
 use wmall_chain_runtime::recovery::Protection;
+use wmall_mail::sign_challenge;
 use wmall_pages::{Block, Document};
 
 use crate::cells::{self, account_path};
@@ -9,7 +10,6 @@ use crate::error::{Result, invalid};
 use crate::http::{Params, Reply};
 use crate::language::tr;
 use crate::pages::account::{balances, recent};
-use crate::sign_in::sign_challenge;
 use crate::site::Visit;
 
 const RECENT: u32 = 8;

@@ -105,6 +105,11 @@ impl Wallet {
         Ok(Self { server: Arc::new(server), listener })
     }
 
+    /// Sends messages and delivery addresses through this explorer. Only the first call has an effect.
+    pub fn use_mailbox(&self, service: wmall_mail::ServiceUrl) {
+        self.server.site.service.get_or_init(|| service);
+    }
+
     /// Returns the link that opens the wallet once.
     pub fn link(&self) -> String {
         format!("http://{}/open?key={}", self.server.host, self.server.link_key)
@@ -201,7 +206,10 @@ impl Server {
             (is_post, ["orders", id, "address"]) => {
                 let secrets =
                     Vec::from_iter(self.address_secret.iter().cloned().chain(AddressSecret::all_of(key)));
-                mall::address::page(visit, parsed(id)?, &secrets, is_post).boxed().await.map(Reply::Page)
+                mall::address::page(visit, key, parsed(id)?, &secrets, is_post).boxed().await.map(Reply::Page)
+            }
+            (_, ["messages"]) => {
+                mall::messages::respond(visit, key, self.address_secret.as_ref(), request).boxed().await
             }
             (false, ["request"]) => request::page(visit, query).boxed().await.map(Reply::Page),
             (false, ["actions", id]) => self.actions.page(id).map(Reply::Page),

@@ -5,16 +5,19 @@ import { useEffect } from "preact/hooks";
 import { Router, useSession, type Screens, type Tab } from "../ui.js";
 import { t } from "../words.js";
 import { Receipt } from "./activity.js";
+import { Checkout } from "./checkout.js";
 import { Collect, Pay, Scan } from "./codes.js";
 import { CallContract } from "./contract.js";
 import { Guardians, Recover } from "./guardians.js";
 import { Home } from "./home.js";
 import { Me, Membership, MyCode, Phrase } from "./me.js";
+import { Conversation, Inbox } from "./messages.js";
 import { Convert, Give, Withdraw } from "./moves.js";
 import { Order, Orders, Return } from "./orders.js";
 import { PaymentScreen } from "./payments.js";
 import { resume } from "./pending.js";
-import { Cart, Checkout, Product, Storefront } from "./shop.js";
+import { Invite, Rewards } from "./rewards.js";
+import { Cart, Product, Storefront } from "./shop.js";
 
 const SCREENS: Screens = {
   "": Home,
@@ -36,6 +39,10 @@ const SCREENS: Screens = {
   order: Order,
   return: Return,
   me: Me,
+  messages: Inbox,
+  thread: Conversation,
+  rewards: Rewards,
+  invite: Invite,
   code: MyCode,
   phrase: Phrase,
   membership: Membership,

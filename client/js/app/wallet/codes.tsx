@@ -27,7 +27,7 @@ export function Scan(): VNode {
     const request = Object.fromEntries(new URLSearchParams(query));
     const screen = to
       ? link("give", { ...request, to })
-      : /\/app\/(#(pay|redeem|collect|give|recover|product|contract)\?\S+)$/.exec(text)?.[1];
+      : /\/app\/(#(pay|redeem|collect|give|recover|product|contract|invite)\?\S+)$/.exec(text)?.[1];
     if (!screen || (query && request.chain !== chain.chainId.slice(0, 16))) throw unknownCode();
     location.replace(screen);
   };

@@ -14,6 +14,8 @@ export function Me(): VNode {
   return (
     <Page title={t("Me")}>
       <div class="card list">
+        <Row href="#messages" title={t("Messages")} note={t("From shops, and about your orders.")} />
+        <Row href="#rewards" title={t("Invitations and rewards")} note={t("Invite friends, and earn WMALL.")} />
         <Row href="#code" title={t("My code")} note={t("Friends and shops scan it to give you points.")} />
         <Row href="#phrase" title={t("Recovery phrase")} note={t("Keep your points if you lose this phone.")} />
         <Row href="#guardians" title={t("Guardians")} note={t("People who can help you back in.")} />

@@ -2,15 +2,16 @@
 
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import type { MallLine, MallOrder, MallOrderState, MallStep } from "../../src/generated.js";
+import type { MallCharges, MallLine, MallOrder, MallOrderState, MallStep } from "../../src/generated.js";
 import type { Session } from "../session.js";
 import { Await, Field, Form, List, Page, Row, link, useLoad, useSession, type Values } from "../ui.js";
 import { Notice, money, t, time } from "../words.js";
+import { ChargeRows } from "./checkout.js";
 import { act } from "./payments.js";
 import { Photo, Stepper, nameOf, offerOf, type Offer } from "./shop.js";
 
 const PAGE = 24;
-const STATES: Record<MallOrderState, string> = {
+export const STATES: Record<MallOrderState, string> = {
   placed: t("Waiting for the shop"),
   accepted: t("Being prepared"),
   shipped: t("On its way"),
@@ -29,10 +30,11 @@ type Item = MallLine & { offer: Offer };
 
 const productOf = (session: Session, id: number): Promise<Offer> => session.once(`product ${id}`, () => offerOf(session, id));
 
-async function read(session: Session, id: string): Promise<{ order: MallOrder; shop: string; items: Item[] }> {
+async function read(session: Session, id: string): Promise<{ order: MallOrder; shop: string; items: Item[]; charges: MallCharges | null }> {
   const [order, lines] = await session.chain.mallOrder(BigInt(id));
   const items = await Promise.all(lines.map(async (line) => ({ ...line, offer: await productOf(session, line.product) })));
-  return { order, items, shop: await session.name(order.merchant) };
+  const charges = await session.once(`charges ${id}`, () => session.chain.tableEntry("mall.charges", BigInt(id)));
+  return { order, items, charges, shop: await session.name(order.merchant) };
 }
 
 export function Orders({ params }: { params: Values }): VNode {
@@ -159,11 +161,11 @@ export function Order({ params: { id } }: { params: Values }): VNode {
   return (
     <Page title={t("Order {0}", id)} back="#orders">
       <Await of={found}>
-        {({ order, shop, items }) => (
+        {({ order, shop, items, charges }) => (
           <>
             <div class="hero">
               <p>{shop}</p>
-              <h2>{STATES[order.state]}</h2>
+              <h2>{order.state === "shipped" && charges && charges.fulfilment !== "shipping" ? t("Handed over") : STATES[order.state]}</h2>
               {order.deadline_ms !== null && <p>{t("This step ends by {0}", time(order.deadline_ms))}</p>}
             </div>
             <div class="card list">
@@ -177,6 +179,7 @@ export function Order({ params: { id } }: { params: Values }): VNode {
                   {money(item.price * BigInt(item.quantity))}
                 </Row>
               ))}
+              {charges && <ChargeRows charges={charges} />}
               <Row title={t("Total")}>
                 <strong>{money(order.total)}</strong>
               </Row>
@@ -187,6 +190,11 @@ export function Order({ params: { id } }: { params: Values }): VNode {
               )}
             </div>
             <Steps key={order.state} order={order} items={items} onStep={found.reload} />
+            {session.mailbox && (
+              <a class="button" href={link("thread", { order: id })}>
+                {t("Write to the shop")}
+              </a>
+            )}
             <div class="card list">
               {order.history.map((step) => (
                 <Row title={STATES[step.state]} note={step.note}>
@@ -199,6 +207,13 @@ export function Order({ params: { id } }: { params: Values }): VNode {
       </Await>
     </Page>
   );
+}
+
+/** Previews the ledger's refund: the goods bear their share of the discount, and the last ones bring back the delivery fee. */
+function refundOf(order: MallOrder, items: Item[], charges: MallCharges | null, chosen: Map<string, number>): bigint {
+  const { goods = order.total, discount = 0n } = charges ?? {};
+  const value = items.reduce((sum, { sku, price, returned }) => sum + price * BigInt(returned + (chosen.get(sku) ?? 0)), 0n);
+  return (value === goods ? order.total : (value * (goods - discount)) / goods) - order.refunded;
 }
 
 export function Return({ params: { id } }: { params: Values }): VNode {
@@ -214,7 +229,7 @@ export function Return({ params: { id } }: { params: Values }): VNode {
   return (
     <Page title={t("Return items")} back={link("order", { id })}>
       <Await of={useLoad(() => read(session, id))}>
-        {({ items }) => (
+        {({ order, items, charges }) => (
           <Form button={t("Confirm")} submit={submit}>
             <div class="card list">
               {items
@@ -229,7 +244,7 @@ export function Return({ params: { id } }: { params: Values }): VNode {
                   </Row>
                 ))}
               <Row title={t("Refund once they arrive")}>
-                <strong>{money(items.reduce((sum, { sku, price }) => sum + price * BigInt(chosen.get(sku) ?? 0), 0n))}</strong>
+                <strong>{money(refundOf(order, items, charges, chosen))}</strong>
               </Row>
             </div>
             <Field name="reason" isOptional label={t("Reason")} hint={NO_PERSONAL_DATA} />

@@ -1,15 +1,11 @@
-/** The storefront, a product, and the cart with its checkout. */
+/** The storefront, a product, and the cart. */
 
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import type { MallConversion } from "../../src/generated.js";
-import { sealAddress, type SealedAddress } from "../../src/index.js";
-import { addressOf, newReference, type Session } from "../session.js";
+import { addressOf, type Session } from "../session.js";
 import { cart, change, type Line } from "./cart.js";
 import { Await, Field, Form, Icon, Page, Row, link, useEvent, useLoad, useSession, type Values } from "../ui.js";
-import { Notice, money, t, typedAmount } from "../words.js";
-import { Confirm, Heading, PayWith } from "./payments.js";
-import type { Payment } from "./pending.js";
+import { Notice, money, t, time, typedAmount } from "../words.js";
 
 /** A product as the mall's queries report it. */
 export interface Offer {
@@ -139,6 +135,50 @@ export function Storefront({ params }: { params: Values }): VNode {
   );
 }
 
+function Sales({ offer }: { offer: Offer }): VNode {
+  const session = useSession();
+  const pricing = { merchant: offer.product.merchant, skus: offer.variants.map(({ sku }) => sku) };
+  const all = useLoad(() => session.query<({ list_price: string; sale: { until_ms: number } | null } | null)[]>("mall", { pricing }));
+  const lines = offer.variants.map(({ name, price }, index) => {
+    const { list_price = price, sale } = all.value?.[index] ?? {};
+    if (!sale || list_price === price) return null;
+    return (
+      <small>
+        {name} <s>{money(BigInt(list_price))}</s> {t("On sale until {0}", time(sale.until_ms))}
+      </small>
+    );
+  });
+  return <>{lines}</>;
+}
+
+/** The shop's rating and conversation, and the goods that are often bought with a product. */
+function Related({ offer: { product }, shop }: { offer: Offer; shop: string }): VNode {
+  const session = useSession();
+  const rating = useLoad(() => session.chain.creditRating(product.merchant, "shop")).value;
+  const together = useLoad(async () =>
+    Promise.all((await session.explorer.boughtTogether(product.id)).map((id) => offerOf(session, id))),
+  );
+  const others = (together.value ?? []).filter(({ is_for_sale }) => is_for_sale);
+  return (
+    <>
+      <div class="card list">
+        <Row title={shop} note={rating && t("Credit rating: {0} of 100", rating.score)} />
+        {session.mailbox && <Row href={link("thread", { with: addressOf(product.merchant) })} title={t("Write to the shop")} />}
+      </div>
+      {others.length > 0 && <h2>{t("Often bought together")}</h2>}
+      <div class="tiles">
+        {others.map((other) => (
+          <a class="card" href={link("product", { id: String(other.product.id) })}>
+            <Photo offer={other} />
+            <span>{other.product.details.name}</span>
+            <strong class="credit">{lowestPrice(other)}</strong>
+          </a>
+        ))}
+      </div>
+    </>
+  );
+}
+
 export function Product({ params }: { params: Values }): VNode {
   const session = useSession();
   const id = Number(params.id);
@@ -159,7 +199,7 @@ export function Product({ params }: { params: Values }): VNode {
   return (
     <Page title={found.value?.shop ?? t("Shops")} back="#shop" aside={<CartLink />}>
       <Await of={found}>
-        {({ offer }) => {
+        {({ offer, shop }) => {
           const { details, ratings, merchant } = offer.product;
           const options = offer.variants
             .filter(({ available }) => offer.is_for_sale && available > 0)
@@ -169,6 +209,7 @@ export function Product({ params }: { params: Values }): VNode {
               <Photo offer={offer} />
               <h2>{details.name}</h2>
               <strong class="figure credit">{lowestPrice(offer)}</strong>
+              <Sales offer={offer} />
               <small>
                 {ratings.count > 0 && `★ ${(ratings.stars / ratings.count).toFixed(1)} (${ratings.count}) · `}
                 {t("Returns within {0} days", details.return_days)}
@@ -194,6 +235,7 @@ export function Product({ params }: { params: Values }): VNode {
               {details.images.slice(1).map((_, index) => (
                 <Photo offer={offer} index={index + 1} />
               ))}
+              <Related offer={offer} shop={shop} />
             </>
           );
         }}
@@ -274,97 +316,6 @@ export function Cart(): VNode {
       {shops.map((shop) => (
         <ShopCart key={shop} merchant={shop} lines={cart().filter(({ merchant }) => merchant === shop)} />
       ))}
-    </Page>
-  );
-}
-
-export function Checkout({ params: { merchant } }: { params: Values }): VNode {
-  const session = useSession();
-  const inCart = (): Line[] => {
-    const lines = cart().filter((line) => line.merchant === merchant);
-    if (lines.length === 0) throw new Notice(t("Your cart is empty."));
-    return lines;
-  };
-  const [address, setAddress] = useState("");
-  const found = useLoad(async () => {
-    const lines = inCart();
-    const [name, shop, offers] = await Promise.all([
-      session.name(merchant),
-      session.chain.shop(merchant),
-      Promise.all(lines.map(({ product }) => offerOf(session, product))),
-    ]);
-    if (shop.terms.address_bucket && !session.hasStore) throw new Notice(t("This service cannot pass on delivery addresses."));
-    lines.forEach(({ sku, quantity }, index) => {
-      const { variants, product } = offers[index];
-      const left = variants.find((one) => one.sku === sku)?.available ?? 0;
-      if (left < quantity) throw new Notice(t("{0}: only {1} left.", product.details.name, left));
-    });
-    const total = lines.reduce((sum, line, index) => sum + priceOf(offers[index], line), 0n);
-    return {
-      lines,
-      name,
-      shop,
-      total,
-      days: Math.min(...offers.map(({ product }) => product.details.return_days)),
-      reference: newReference(),
-    };
-  });
-  return (
-    <Page title={t("Checkout")} back="#cart">
-      <Await of={found}>
-        {({ lines, name, shop, total, days, reference }) => {
-          const payment = (convert: MallConversion[], sealed?: SealedAddress): Payment => {
-            const goods = {
-              merchant,
-              lines: lines.map(({ sku, quantity }) => ({ sku, quantity })),
-              referrer: lines.findLast(({ referrer }) => referrer)?.referrer ?? null,
-            };
-            const place = {
-              ...goods,
-              max_total: total,
-              min_return_days: days,
-              convert,
-              address: sealed?.digest ?? null,
-              reference,
-            };
-            return { action: { mall: { place } }, reference, title: name, amount: money(total), address: sealed?.data };
-          };
-          const complete = async (convert: MallConversion[], values: Values): Promise<Payment> => {
-            const final = payment(
-              convert,
-              values.address === undefined ? undefined : await sealAddress(shop, session.key.address, values.address),
-            );
-            await session.chain.simulate(session.key, final.action);
-            // Another tab may have ordered them meanwhile.
-            inCart();
-            lines.forEach((line) => change(line, -line.quantity));
-            return { ...final, lines };
-          };
-          return (
-            <>
-              <Heading name={name} amount={money(total)} />
-              <PayWith total={total} merchant={merchant}>
-                {(convert) => (
-                  <Confirm button={t("Place order")} payment={payment(convert)} complete={(values) => complete(convert, values)}>
-                    {shop.terms.address_bucket && (
-                      <div onChange={({ target }) => setAddress((target as HTMLTextAreaElement).value)}>
-                        <Field
-                          name="address"
-                          kind="lines"
-                          value={address}
-                          label={t("Name, phone and delivery address")}
-                          hint={t("Only the shop can read it.")}
-                        />
-                      </div>
-                    )}
-                    <p class="hint">{t("Your payment is held until the order is complete. Refunds arrive as POINT.")}</p>
-                  </Confirm>
-                )}
-              </PayWith>
-            </>
-          );
-        }}
-      </Await>
     </Page>
   );
 }

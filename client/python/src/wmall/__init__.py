@@ -7,8 +7,10 @@ from .delivery import SealedAddress, address_object, open_address, seal_address
 from .errors import WmallError
 from .generated import Action, DecodedEvent
 from .keys import Key, MemberSecret
+from .mailbox import Letter, Mailbox
 from .reader import ActivityPage, AssetInfo, Balance, HistoryPage
 from .receipts import Executed, Place, decode_action, encode_action, encode_transaction
+from .shop import Shop
 from .till import Bill, MemberCard, Till, TillEntry, TillReport, Voucher, code_link
 
 __all__ = [
@@ -22,10 +24,13 @@ __all__ = [
     "Executed",
     "HistoryPage",
     "Key",
+    "Letter",
+    "Mailbox",
     "MemberCard",
     "MemberSecret",
     "Place",
     "SealedAddress",
+    "Shop",
     "Till",
     "TillEntry",
     "TillReport",

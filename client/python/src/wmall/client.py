@@ -153,6 +153,30 @@ class Client(Reader):
         """Adds or changes up to 64 products. Finance staff must name the `merchant`."""
         return self.execute(key, {"mall": {"list": {"merchant": merchant or key.address, "products": products}}})
 
+    def quote_order(
+        self, merchant: str, lines: Sequence[tuple[str, int]], *, method: str = "", coupon: str = ""
+    ) -> dict[str, Any]:
+        """Returns an order's `total` and its parts without a proof, or raises the error of its method or coupon."""
+        quote = {
+            "merchant": merchant,
+            "lines": [{"sku": sku, "quantity": quantity} for sku, quantity in lines],
+            "choices": {"method": method, "coupon": coupon},
+            "at_ms": time.time_ns() // 1_000_000,
+        }
+        response = self.query("mall", {"quote": quote})
+        if "rejected" in response:
+            raise failure(response["rejected"]["code"])
+        units = {name: int(response["charges"][name]) for name in ("goods", "discount", "delivery_fee")}
+        return {**response["charges"], **units, "total": units["goods"] - units["discount"] + units["delivery_fee"]}
+
+    def accept_invitation(self, key: Key, referrer: str) -> Executed:
+        """Makes the sender of an invitation the referrer of all the key's orders, for good."""
+        return self.execute(key, {"growth": {"accept": {"referrer": referrer}}})
+
+    def claim_wmall(self, key: Key) -> Executed:
+        """Pays the WMALL that the key's account has earned from fees."""
+        return self.execute(key, {"growth": "claim"})
+
     def buy(
         self,
         key: Key,
@@ -165,6 +189,8 @@ class Client(Reader):
         address: SealedAddress | None = None,
         referrer: str | None = None,
         reference: str = "",
+        method: str = "",
+        coupon: str = "",
     ) -> int:
         """Orders quantities of SKUs, and returns the order's number. With a reference, a retry returns the same one."""
         purchase: MallPurchase = {
@@ -177,7 +203,10 @@ class Client(Reader):
             "referrer": referrer,
             "reference": reference,
         }
-        events = self._first_events(key, {"mall": {"place": purchase}})
+        action: Action = {"mall": {"place": purchase}}
+        if method or coupon:
+            action = {"mall": {"checkout": {"purchase": purchase, "choices": {"method": method, "coupon": coupon}}}}
+        events = self._first_events(key, action)
         return int(next(event["mall"]["order"]["order"] for event in events if "mall" in event))
 
     def update_order(self, key: Key, order: int, step: MallStep) -> Executed:

@@ -1,4 +1,4 @@
-"""Delivery addresses, encrypted to a shop with HPKE (RFC 9180). An S3 client stores and fetches them."""
+"""Delivery addresses, encrypted to a shop with HPKE (RFC 9180). A `Mailbox` or an S3 client stores them."""
 
 from dataclasses import dataclass
 
@@ -12,7 +12,7 @@ from .codec import derive
 from .errors import WmallError
 from .generated import MallOrder, MallShop
 
-_SUITE = Suite(KEM.X25519, KDF.HKDF_SHA256, AEAD.AES_128_GCM)
+SUITE = Suite(KEM.X25519, KDF.HKDF_SHA256, AEAD.AES_128_GCM)
 _MAX_ADDRESS = 1024
 
 
@@ -45,7 +45,7 @@ def seal_address(shop: MallShop, buyer: str, text: str) -> SealedAddress:
     if not 1 <= len(plain) <= _MAX_ADDRESS or not terms["address_bucket"]:
         raise WmallError("usage", f"an address has 1 to {_MAX_ADDRESS} bytes, and needs a shop that takes addresses")
     try:
-        data = _SUITE.encrypt(plain, X25519PublicKey.from_public_bytes(terms["address_key"]), info=_info(buyer))
+        data = SUITE.encrypt(plain, X25519PublicKey.from_public_bytes(terms["address_key"]), info=_info(buyer))
     except ValueError as error:
         raise WmallError("usage", "the shop's address key is invalid") from error
     digest = blake3(data).digest()
@@ -63,7 +63,7 @@ def open_address(order: MallOrder, data: bytes, secret: bytes) -> str:
     if not order["delivery"] or blake3(data).digest() != order["delivery"]["digest"]:
         raise WmallError("corrupt", "this is not the address that the buyer signed for")
     try:
-        plain = _SUITE.decrypt(data, X25519PrivateKey.from_private_bytes(secret), info=_info(order["buyer"]))
+        plain = SUITE.decrypt(data, X25519PrivateKey.from_private_bytes(secret), info=_info(order["buyer"]))
     except (InvalidTag, ValueError) as error:
         raise WmallError("denied", "this secret does not open the address") from error
     return plain.decode(errors="replace")

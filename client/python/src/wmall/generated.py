@@ -392,6 +392,24 @@ GovSeatVote = TypedDict("GovSeatVote", {"key": bytes, "approves": bool})
 GovProposal = TypedDict("GovProposal", {"id": int, "proposer": str, "motion": GovMotion, "deposit": int, "stage": GovStage, "from_ms": int, "until_ms": int, "due_ms": int, "yes": int, "no": int, "needed": int, "seats": list[GovSeatVote]})
 GovRollCall = TypedDict("GovRollCall", {"number": int, "answered": list[bytes], "seen": list[tuple[bytes, int]]})
 GovPresence = TypedDict("GovPresence", {"key": bytes, "misses": int})
+GrowthCampaign = TypedDict("GrowthCampaign", {"community": int, "marketing": int, "rate_bps": int, "half_life_ms": int, "price": int})
+GrowthPool = (
+    Literal["community", "marketing"]
+)
+GrowthAct_Start = TypedDict("GrowthAct_Start", {"start": GrowthCampaign})
+GrowthAct_FundFields = TypedDict("GrowthAct_FundFields", {"pool": GrowthPool, "units": int, "reference": str})
+GrowthAct_Fund = TypedDict("GrowthAct_Fund", {"fund": GrowthAct_FundFields})
+GrowthAct_ReclaimFields = TypedDict("GrowthAct_ReclaimFields", {"pool": GrowthPool})
+GrowthAct_Reclaim = TypedDict("GrowthAct_Reclaim", {"reclaim": GrowthAct_ReclaimFields})
+GrowthAct_AcceptFields = TypedDict("GrowthAct_AcceptFields", {"referrer": str})
+GrowthAct_Accept = TypedDict("GrowthAct_Accept", {"accept": GrowthAct_AcceptFields})
+GrowthAct = (
+    Literal["claim"]
+    | GrowthAct_Start
+    | GrowthAct_Fund
+    | GrowthAct_Reclaim
+    | GrowthAct_Accept
+)
 IssuersAct_CreateFields = TypedDict("IssuersAct_CreateFields", {"name": str, "decimals": int, "terms": AssetTerms})
 IssuersAct_Create = TypedDict("IssuersAct_Create", {"create": IssuersAct_CreateFields})
 IssuersAct_SetSymbolFields = TypedDict("IssuersAct_SetSymbolFields", {"asset": int, "symbol": str})
@@ -418,6 +436,10 @@ IssuersEvent = (
     | IssuersEvent_Frozen
 )
 KeysSetKeys = TypedDict("KeysSetKeys", {"keys": list[bytes], "threshold": int})
+MallFulfilment = (
+    Literal["shipping", "pickup", "service"]
+)
+MallCharges = TypedDict("MallCharges", {"goods": int, "discount": int, "delivery_fee": int, "coupon": str, "fulfilment": MallFulfilment, "method": str, "location": str})
 MallTerms = TypedDict("MallTerms", {"address_key": bytes, "address_bucket": str, "referral_bps": int, "earn": int})
 MallAttribute = TypedDict("MallAttribute", {"name": str, "value": str})
 MallDetails = TypedDict("MallDetails", {"code": str, "name": str, "category": str, "attributes": list[MallAttribute], "return_days": int, "description": bytes | None, "images": list[bytes]})
@@ -465,6 +487,28 @@ MallTarget = (
     Literal["banner"]
     | MallTarget_Keyword
 )
+MallChoices = TypedDict("MallChoices", {"method": str, "coupon": str})
+MallDeliveryMethod = TypedDict("MallDeliveryMethod", {"name": str, "is_pickup": bool, "fee": int, "free_from": int | None, "location": str})
+MallVerification = TypedDict("MallVerification", {"purpose": CredentialsPurposeId, "is_anonymous": bool})
+MallPolicy = TypedDict("MallPolicy", {"methods": list[MallDeliveryMethod], "locations": list[str], "verification": MallVerification | None, "second_level_bps": int})
+MallSalePrice = TypedDict("MallSalePrice", {"price": int, "from_ms": int, "until_ms": int})
+MallMarkdown = TypedDict("MallMarkdown", {"sku": str, "sale": MallSalePrice | None})
+MallDiscount_Amount = TypedDict("MallDiscount_Amount", {"amount": int})
+MallDiscount_Share = TypedDict("MallDiscount_Share", {"share": int})
+MallDiscount = (
+    MallDiscount_Amount
+    | MallDiscount_Share
+)
+MallCoupon = TypedDict("MallCoupon", {"code": str, "discount": MallDiscount, "min_total": int, "from_ms": int, "until_ms": int, "max_uses": int | None, "per_buyer": int | None})
+MallMovement_MoveTo = TypedDict("MallMovement_MoveTo", {"move_to": str})
+MallMovement = (
+    Literal["receipt", "count", "write_off"]
+    | MallMovement_MoveTo
+)
+MallReportPrices = TypedDict("MallReportPrices", {"market": int, "category": int, "product": int})
+MallDetail = (
+    Literal["market", "category", "product"]
+)
 MallAct_Open = TypedDict("MallAct_Open", {"open": MallTerms})
 MallAct_ListFields = TypedDict("MallAct_ListFields", {"merchant": str, "products": list[MallListing]})
 MallAct_List = TypedDict("MallAct_List", {"list": MallAct_ListFields})
@@ -479,6 +523,27 @@ MallAct_BidFields = TypedDict("MallAct_BidFields", {"merchant": str, "target": M
 MallAct_Bid = TypedDict("MallAct_Bid", {"bid": MallAct_BidFields})
 MallAct_BuyReportFields = TypedDict("MallAct_BuyReportFields", {"merchant": str, "until_ms": int, "limit": int})
 MallAct_BuyReport = TypedDict("MallAct_BuyReport", {"buy_report": MallAct_BuyReportFields})
+MallAct_CheckoutFields = TypedDict("MallAct_CheckoutFields", {"purchase": MallPurchase, "choices": MallChoices})
+MallAct_Checkout = TypedDict("MallAct_Checkout", {"checkout": MallAct_CheckoutFields})
+MallAct_SetPolicyFields = TypedDict("MallAct_SetPolicyFields", {"merchant": str, "policy": MallPolicy})
+MallAct_SetPolicy = TypedDict("MallAct_SetPolicy", {"set_policy": MallAct_SetPolicyFields})
+MallAct_SetSalesFields = TypedDict("MallAct_SetSalesFields", {"merchant": str, "markdowns": list[MallMarkdown]})
+MallAct_SetSales = TypedDict("MallAct_SetSales", {"set_sales": MallAct_SetSalesFields})
+MallAct_SetServicesFields = TypedDict("MallAct_SetServicesFields", {"merchant": str, "skus": list[str], "is_service": bool})
+MallAct_SetServices = TypedDict("MallAct_SetServices", {"set_services": MallAct_SetServicesFields})
+MallAct_SetCouponFields = TypedDict("MallAct_SetCouponFields", {"merchant": str, "coupon": MallCoupon})
+MallAct_SetCoupon = TypedDict("MallAct_SetCoupon", {"set_coupon": MallAct_SetCouponFields})
+MallAct_EndCouponFields = TypedDict("MallAct_EndCouponFields", {"merchant": str, "code": str})
+MallAct_EndCoupon = TypedDict("MallAct_EndCoupon", {"end_coupon": MallAct_EndCouponFields})
+MallAct_InventoryFields = TypedDict("MallAct_InventoryFields", {"merchant": str, "location": str, "movement": MallMovement, "lines": list[MallUnits], "reference": str})
+MallAct_Inventory = TypedDict("MallAct_Inventory", {"inventory": MallAct_InventoryFields})
+MallAct_BlockFields = TypedDict("MallAct_BlockFields", {"merchant": str, "buyer": str, "is_blocked": bool})
+MallAct_Block = TypedDict("MallAct_Block", {"block": MallAct_BlockFields})
+MallAct_OfferReports = TypedDict("MallAct_OfferReports", {"offer_reports": MallReportPrices})
+MallAct_ShareSalesFields = TypedDict("MallAct_ShareSalesFields", {"provider": str | None})
+MallAct_ShareSales = TypedDict("MallAct_ShareSales", {"share_sales": MallAct_ShareSalesFields})
+MallAct_BuyProviderReportFields = TypedDict("MallAct_BuyProviderReportFields", {"member": str, "provider": str, "until_ms": int, "detail": MallDetail, "limit": int})
+MallAct_BuyProviderReport = TypedDict("MallAct_BuyProviderReport", {"buy_provider_report": MallAct_BuyProviderReportFields})
 MallAct = (
     Literal["close", "unstake"]
     | MallAct_Open
@@ -489,6 +554,17 @@ MallAct = (
     | MallAct_Update
     | MallAct_Bid
     | MallAct_BuyReport
+    | MallAct_Checkout
+    | MallAct_SetPolicy
+    | MallAct_SetSales
+    | MallAct_SetServices
+    | MallAct_SetCoupon
+    | MallAct_EndCoupon
+    | MallAct_Inventory
+    | MallAct_Block
+    | MallAct_OfferReports
+    | MallAct_ShareSales
+    | MallAct_BuyProviderReport
 )
 MallOrderState = (
     Literal["placed", "accepted", "shipped", "received", "returning", "disputed", "closed", "returned", "rejected", "cancelled", "expired"]
@@ -551,6 +627,8 @@ MembersAct_DismissFields = TypedDict("MembersAct_DismissFields", {"account": str
 MembersAct_Dismiss = TypedDict("MembersAct_Dismiss", {"dismiss": MembersAct_DismissFields})
 MembersAct_SponsorFields = TypedDict("MembersAct_SponsorFields", {"account": str, "units": int})
 MembersAct_Sponsor = TypedDict("MembersAct_Sponsor", {"sponsor": MembersAct_SponsorFields})
+MembersAct_SetDataProviderFields = TypedDict("MembersAct_SetDataProviderFields", {"account": str, "is_admitted": bool})
+MembersAct_SetDataProvider = TypedDict("MembersAct_SetDataProvider", {"set_data_provider": MembersAct_SetDataProviderFields})
 MembersAct = (
     Literal["leave"]
     | MembersAct_Admit
@@ -558,6 +636,7 @@ MembersAct = (
     | MembersAct_Delegate
     | MembersAct_Dismiss
     | MembersAct_Sponsor
+    | MembersAct_SetDataProvider
 )
 MembersMember = TypedDict("MembersMember", {"account": str, "id": int, "name": str, "roles": list[MembersRole], "status": MembersStatus, "deposit": int})
 MembersEvent_Member = TypedDict("MembersEvent_Member", {"member": MembersMember})
@@ -824,6 +903,7 @@ Action_Recovery = TypedDict("Action_Recovery", {"recovery": RecoveryAct})
 Action_Bills = TypedDict("Action_Bills", {"bills": BillsAct})
 Action_Contracts = TypedDict("Action_Contracts", {"contracts": ContractsAct})
 Action_Evm = TypedDict("Action_Evm", {"evm": EvmAct})
+Action_Growth = TypedDict("Action_Growth", {"growth": GrowthAct})
 Action = (
     Action_Assets
     | Action_Records
@@ -850,6 +930,7 @@ Action = (
     | Action_Bills
     | Action_Contracts
     | Action_Evm
+    | Action_Growth
 )
 DecodedEvent_Ledger = TypedDict("DecodedEvent_Ledger", {"ledger": LedgerEvent})
 DecodedEvent_Assets = TypedDict("DecodedEvent_Assets", {"assets": AssetsAssetCreated})
@@ -1137,6 +1218,18 @@ LAYOUTS: dict[str, list[Any]] = {
     "GovProposal": ["struct", {"id": "u64", "proposer": "account", "motion": "GovMotion", "deposit": "u64", "stage": "GovStage", "from_ms": "u64", "until_ms": "u64", "due_ms": "u64", "yes": "u64", "no": "u64", "needed": "u64", "seats": ["list", "GovSeatVote"]}],
     "GovRollCall": ["struct", {"number": "u64", "answered": ["list", ["fixed", 32]], "seen": ["list", ["tuple", [["fixed", 32], "u16"]]]}],
     "GovPresence": ["struct", {"key": ["fixed", 32], "misses": "u32"}],
+    "GrowthCampaign": ["struct", {"community": "u64", "marketing": "u64", "rate_bps": "u16", "half_life_ms": "u64", "price": "u64"}],
+    "GrowthPool": ["enum", {
+        "community": "unit",
+        "marketing": "unit",
+    }],
+    "GrowthAct": ["enum", {
+        "start": "GrowthCampaign",
+        "fund": ["struct", {"pool": "GrowthPool", "units": "u64", "reference": "string"}],
+        "reclaim": ["struct", {"pool": "GrowthPool"}],
+        "accept": ["struct", {"referrer": "account"}],
+        "claim": "unit",
+    }],
     "IssuersAct": ["enum", {
         "create": ["struct", {"name": "string", "decimals": "u8", "terms": "AssetTerms"}],
         "set_symbol": ["struct", {"asset": "u32", "symbol": "string"}],
@@ -1149,6 +1242,12 @@ LAYOUTS: dict[str, list[Any]] = {
         "frozen": ["struct", {"asset": "u32", "account": "account", "frozen": "bool"}],
     }],
     "KeysSetKeys": ["struct", {"keys": ["list", ["fixed", 32]], "threshold": "u8"}],
+    "MallFulfilment": ["enum", {
+        "shipping": "unit",
+        "pickup": "unit",
+        "service": "unit",
+    }],
+    "MallCharges": ["struct", {"goods": "u64", "discount": "u64", "delivery_fee": "u64", "coupon": "string", "fulfilment": "MallFulfilment", "method": "string", "location": "string"}],
     "MallTerms": ["struct", {"address_key": ["fixed", 32], "address_bucket": "string", "referral_bps": "u16", "earn": "u64"}],
     "MallAttribute": ["struct", {"name": "string", "value": "string"}],
     "MallDetails": ["struct", {"code": "string", "name": "string", "category": "string", "attributes": ["list", "MallAttribute"], "return_days": "u16", "description": ["option", ["fixed", 32]], "images": ["list", ["fixed", 32]]}],
@@ -1180,6 +1279,29 @@ LAYOUTS: dict[str, list[Any]] = {
         "banner": "unit",
         "keyword": "string",
     }],
+    "MallChoices": ["struct", {"method": "string", "coupon": "string"}],
+    "MallDeliveryMethod": ["struct", {"name": "string", "is_pickup": "bool", "fee": "u64", "free_from": ["option", "u64"], "location": "string"}],
+    "MallVerification": ["struct", {"purpose": "CredentialsPurposeId", "is_anonymous": "bool"}],
+    "MallPolicy": ["struct", {"methods": ["list", "MallDeliveryMethod"], "locations": ["list", "string"], "verification": ["option", "MallVerification"], "second_level_bps": "u16"}],
+    "MallSalePrice": ["struct", {"price": "u64", "from_ms": "u64", "until_ms": "u64"}],
+    "MallMarkdown": ["struct", {"sku": "string", "sale": ["option", "MallSalePrice"]}],
+    "MallDiscount": ["enum", {
+        "amount": "u64",
+        "share": "u16",
+    }],
+    "MallCoupon": ["struct", {"code": "string", "discount": "MallDiscount", "min_total": "u64", "from_ms": "u64", "until_ms": "u64", "max_uses": ["option", "u32"], "per_buyer": ["option", "u32"]}],
+    "MallMovement": ["enum", {
+        "receipt": "unit",
+        "count": "unit",
+        "write_off": "unit",
+        "move_to": "string",
+    }],
+    "MallReportPrices": ["struct", {"market": "u64", "category": "u64", "product": "u64"}],
+    "MallDetail": ["enum", {
+        "market": "unit",
+        "category": "unit",
+        "product": "unit",
+    }],
     "MallAct": ["enum", {
         "open": "MallTerms",
         "close": "unit",
@@ -1191,6 +1313,17 @@ LAYOUTS: dict[str, list[Any]] = {
         "update": ["struct", {"order": "u64", "step": "MallStep"}],
         "bid": ["struct", {"merchant": "account", "target": "MallTarget", "product": "string", "units": "u64"}],
         "buy_report": ["struct", {"merchant": "account", "until_ms": "u64", "limit": "u64"}],
+        "checkout": ["struct", {"purchase": "MallPurchase", "choices": "MallChoices"}],
+        "set_policy": ["struct", {"merchant": "account", "policy": "MallPolicy"}],
+        "set_sales": ["struct", {"merchant": "account", "markdowns": ["list", "MallMarkdown"]}],
+        "set_services": ["struct", {"merchant": "account", "skus": ["list", "string"], "is_service": "bool"}],
+        "set_coupon": ["struct", {"merchant": "account", "coupon": "MallCoupon"}],
+        "end_coupon": ["struct", {"merchant": "account", "code": "string"}],
+        "inventory": ["struct", {"merchant": "account", "location": "string", "movement": "MallMovement", "lines": ["list", "MallUnits"], "reference": "string"}],
+        "block": ["struct", {"merchant": "account", "buyer": "account", "is_blocked": "bool"}],
+        "offer_reports": "MallReportPrices",
+        "share_sales": ["struct", {"provider": ["option", "account"]}],
+        "buy_provider_report": ["struct", {"member": "account", "provider": "account", "until_ms": "u64", "detail": "MallDetail", "limit": "u64"}],
     }],
     "MallOrderState": ["enum", {
         "placed": "unit",
@@ -1260,6 +1393,7 @@ LAYOUTS: dict[str, list[Any]] = {
         "dismiss": ["struct", {"account": "account"}],
         "sponsor": ["struct", {"account": "account", "units": "u32"}],
         "leave": "unit",
+        "set_data_provider": ["struct", {"account": "account", "is_admitted": "bool"}],
     }],
     "MembersMember": ["struct", {"account": "account", "id": "u32", "name": "string", "roles": ["list", "MembersRole"], "status": "MembersStatus", "deposit": "u64"}],
     "MembersEvent": ["enum", {
@@ -1429,6 +1563,7 @@ MODULES: dict[str, tuple[int, Any, Any]] = {
     "bills": (23, "BillsAct", "BillsEvent"),
     "contracts": (24, "ContractsAct", "ContractsEvent"),
     "evm": (25, "EvmAct", "unit"),
+    "growth": (26, "GrowthAct", "unit"),
 }
 
 # The module and name of each table, and the layouts of its keys and values.
@@ -1474,8 +1609,10 @@ TABLES: dict[str, tuple[int, str, Any, Any]] = {
     "gov.failures": (16, "failures", "position", "u16"),
     "gov.roll-call": (16, "roll-call", "unit", "GovRollCall"),
     "gov.presence": (16, "presence", "unit", ["list", "GovPresence"]),
+    "mall.charges": (17, "charges", "position", "MallCharges"),
     "mall.orders": (17, "orders", "position", "MallOrder"),
     "mall.lines": (17, "lines", "position", ["list", "MallLine"]),
+    "mall.policies": (17, "policies", "account", "MallPolicy"),
     "mall.shops": (17, "shops", "account", "MallShop"),
     "mall.products": (17, "products", "position", "MallProduct"),
     "market.pairs": (15, "pairs", "u32", "MarketPair"),
@@ -1642,6 +1779,15 @@ RESULT_CODES: dict[int, tuple[str, str]] = {
     1712: ("no_effect", "the bid is too low"),
     1713: ("no_effect", "no finished report with a large enough group ends at this time"),
     1714: ("no_effect", "another product of the shop has this SKU"),
+    1715: ("no_effect", "the shop has no such delivery method"),
+    1716: ("no_effect", "the shop has no such location"),
+    1717: ("no_effect", "the shop has no such coupon, or it is not valid now"),
+    1718: ("no_effect", "the coupon is used up, in total or by this buyer"),
+    1719: ("no_effect", "the goods cost less than the coupon requires"),
+    1720: ("no_effect", "the shop sells only to buyers that are verified for this week"),
+    1721: ("no_effect", "the shop takes no orders from this buyer"),
+    1722: ("no_effect", "this account has not ordered from the shop"),
+    1723: ("no_effect", "the account is not an active data provider"),
     1800: ("no_effect", "the council has not connected that chain"),
     1801: ("no_effect", "the other chain's validators have not certified this"),
     1802: ("no_effect", "the transfer has already been claimed or settled"),
@@ -1682,11 +1828,15 @@ RESULT_CODES: dict[int, tuple[str, str]] = {
     2409: ("no_effect", "the seats have not approved this voting script"),
     2410: ("no_effect", "the contract is not a till of the merchant whose points it awards"),
     2500: ("no_effect", "the chain has no bridge to an EVM chain, or its first committee has not confirmed it"),
-    2501: ("no_effect", "the bridge is paused"),
+    2501: ("no_effect", "the bridge is paused or halted"),
     2502: ("no_effect", "the account is not on the bridge's committee"),
     2503: ("no_effect", "the amount is below the bridge's minimum, or above the rest of its daily limit"),
     2504: ("no_effect", "a committee has 4 to 21 distinct signers, and each keeps or changes its account and EVM address together"),
     2505: ("no_effect", "the gateway already has a vault"),
+    2600: ("no_effect", "only the beneficiary of the allocation may do this"),
+    2601: ("no_effect", "this account has already accepted another invitation"),
+    2602: ("no_effect", "an account cannot be invited by itself, or by an account that it has invited"),
+    2603: ("no_effect", "there is no WMALL to pay out"),
 }
 
 # The name and the hint of each result code.
@@ -1815,6 +1965,15 @@ RESULT_NAMES: dict[int, tuple[str, str]] = {
     1712: ("low_bid", "bid more"),
     1713: ("no_report", "choose a report that is on offer"),
     1714: ("sku_taken", "delist it first"),
+    1715: ("unknown_delivery_method", "`wmall mall policy show` lists the shop's methods"),
+    1716: ("unknown_location", "add it with `wmall mall policy location`; remove a location's delivery methods before the location"),
+    1717: ("invalid_coupon", "check the code and its dates, or order without it"),
+    1718: ("coupon_used", "order without it"),
+    1719: ("coupon_minimum", "add goods, or order without it"),
+    1720: ("not_verified", "`wmall mall policy show` names the credential; docs/guides/buy.md has the steps"),
+    1721: ("buyer_blocked", "ask the shop"),
+    1722: ("not_customer", "`wmall mall customer ls` lists the customers"),
+    1723: ("not_data_provider", "`wmall data report providers` lists those with prices; the council admits one with `wmall data report admit`"),
     1800: ("unknown_peer", "the council runs `wmall bridge connect`"),
     1801: ("not_certified", "check the other chain's configuration, and run `wmall bridge relay` again"),
     1802: ("transfer_done", "do nothing; another relay has finished the transfer"),
@@ -1860,4 +2019,8 @@ RESULT_NAMES: dict[int, tuple[str, str]] = {
     2503: ("evm_limit", "change the amount, or wait for the next UTC day"),
     2504: ("weak_committee", "`wmall evm signer init` creates both keys of a signer"),
     2505: ("has_vault", "have the council admit a new gateway account for another vault"),
+    2600: ("not_beneficiary", "`wmall equity show` lists the beneficiaries"),
+    2601: ("has_referrer", "a referrer cannot be changed; `wmall growth account` shows it"),
+    2602: ("own_invitation", "give the invitation to someone else"),
+    2603: ("nothing_to_pay", "`wmall growth account` shows your rewards, and `wmall growth show` the funds"),
 }

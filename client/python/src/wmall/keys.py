@@ -102,6 +102,10 @@ class Key:
         """Returns the secret that opens the delivery addresses of the shop that this key has opened."""
         return derive("address secret", self._key.private_bytes_raw())
 
+    def reader_secret(self) -> bytes:
+        """Returns the secret that opens the messages to this key."""
+        return derive("reader key", self._key.private_bytes_raw())
+
 
 class MemberSecret:
     """The key of the hash that hides a merchant's member numbers. It cannot sign anything."""

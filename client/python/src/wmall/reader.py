@@ -4,12 +4,23 @@ import time
 from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import partial
-from typing import Any
+from typing import Any, Literal
 
 from .addresses import parse_account, parse_id
 from .codec import decode, derive, encode
 from .errors import WmallError
-from .generated import TABLES, Checkpoint, Holding, MallLine, MallOrder, MallShop, PointsCard, Receipt, Unsigned
+from .generated import (
+    TABLES,
+    Checkpoint,
+    Holding,
+    MallLine,
+    MallOrder,
+    MallPolicy,
+    MallShop,
+    PointsCard,
+    Receipt,
+    Unsigned,
+)
 from .keys import MemberSecret
 from .merkle import Leaf, proven_page, proven_value, require
 from .network import Network, Peer
@@ -256,6 +267,23 @@ class Reader:
         if shop is None:
             raise WmallError("not_found", f"{merchant} has no shop")
         return shop
+
+    def shop_policy(self, merchant: str) -> MallPolicy:
+        """Returns a shop's delivery methods, locations and conditions, proven."""
+        policy: MallPolicy | None = self.table_entry("mall.policies", merchant)
+        return policy or {"methods": [], "locations": [], "verification": None, "second_level_bps": 0}
+
+    def credit_rating(self, account: str, role: Literal["shop", "buyer"]) -> Any:
+        """Returns an account's `score` with the inputs of its formula. It has no proof."""
+        return self.query("mall", {f"{role}_rating": account})
+
+    def order_notices(self, account: str, since_ms: int) -> Any:
+        """Returns up to 256 changes of an account's orders since a time, newest first. They have no proof."""
+        return self.query("mall", {"notices": {"account": account, "since_ms": since_ms}})
+
+    def contributor(self, account: str) -> Any:
+        """Returns an account's invitations, rewards in WMALL and monthly statements. They have no proof."""
+        return self.query("growth", {"account": account})
 
     def search(
         self, text: str = "", *, category: str | None = None, merchant: str | None = None, start: int | None = None

@@ -1,6 +1,7 @@
 //! The commands of WMALL: `equity`, `market` and `gov`, and the storage rewards under `node`.
 
 pub(crate) mod gov;
+pub(crate) mod growth;
 pub(crate) mod market;
 mod measurements;
 pub(crate) mod proposals;

@@ -1,16 +1,13 @@
 //! `wmall order place`.
 
-use std::io::Read;
-
-use wmall_chain_runtime::mall::{Act, Units};
+use wmall_chain_runtime::mall::{Choices, Units};
 use wmall_client::{Checkout, PayWith};
+use wmall_mail::Mailbox;
 
+use super::message::{MailboxArgs, read_text};
 use crate::cmd::chain::prelude::*;
 use crate::cmd::chain::transaction::check;
 use crate::cmd::loyalty::merchant::{MerchantOf, parse_point};
-
-/// More than this is certainly not an address.
-const MAX_ADDRESS_FILE: u64 = 8 << 10;
 
 #[derive(Debug, Args)]
 pub(crate) struct PlaceArgs {
@@ -28,7 +25,15 @@ pub(crate) struct PlaceArgs {
     /// Text file with the delivery address, or `-` for stdin. It is encrypted to the shop, and kept in the store.
     #[arg(long, value_name = "FILE")]
     address: Option<PathBuf>,
-    /// Address of the account that recommended the shop, and earns its commission.
+    /// The delivery method, from `wmall mall policy show`. [default: the shop's first]
+    #[arg(long, value_name = "NAME", default_value = "", hide_default_value = true)]
+    delivery: String,
+    /// The code of a coupon.
+    #[arg(long, value_name = "CODE", default_value = "", hide_default_value = true)]
+    coupon: String,
+    #[command(flatten)]
+    mailbox: MailboxArgs,
+    /// Address of the account that recommended the shop, and earns its commission, unless you have accepted an invitation.
     #[arg(long, value_name = "ACCOUNT")]
     referrer: Option<Recipient>,
     /// Your own id for the order. It counts once, so running the command again is safe.
@@ -48,13 +53,8 @@ pub(super) fn parse_units(text: &str) -> Result<Units, String> {
 }
 
 fn read_address(file: &Path) -> Outcome<String> {
-    let mut text = String::new();
-    let read = match file == Path::new("-") {
-        true => std::io::stdin().take(MAX_ADDRESS_FILE).read_to_string(&mut text).map(|_| text),
-        false => wmall_runtime::text::read(file),
-    };
     let hint = "--address takes a text file, so that the address stays out of the shell's history";
-    read.map_err(|error| Failure::local(format!("cannot read {}", file.display()), &error).hint(hint))
+    read_text(file).map_err(|failure| failure.hint(hint))
 }
 
 async fn conversion(chain: &ChainClient, text: &str) -> Outcome<PayWith> {
@@ -70,6 +70,7 @@ pub(super) async fn place(context: &Context, chain: &ChainClient, args: PlaceArg
     let shop = chain.shop(&args.shop.account(chain).await?).await?;
     let mut choices = Checkout::default();
     choices.lines = args.lines;
+    choices.choices = Choices { method: args.delivery, coupon: args.coupon };
     choices.max_total = args.max_total;
     choices.reference = args.reference;
     for text in &args.convert {
@@ -83,12 +84,19 @@ pub(super) async fn place(context: &Context, chain: &ChainClient, args: PlaceArg
         Some(file) if !order.is_repeat => order.deliver_to(&read_address(file)?)?,
         _ => None,
     };
-    let body = Act::Place(order.purchase.into()).body();
+    let body = order.action().body();
     if let Some(sealed) = sealed {
         // An order that would fail must not leave an address behind.
         check(chain, body.clone(), &args.execute).await?;
-        context.connect().await?.put_address(&sealed).await?;
-    } else if !order.is_repeat && !order.shop.terms.address_bucket.is_empty() {
+        match &args.mailbox.url {
+            Some(service) => {
+                Mailbox::new(service, chain, &args.execute.key()?)
+                    .put_address(order.shop.merchant, &sealed)
+                    .await?
+            }
+            None => context.connect().await?.put_address(&sealed).await?,
+        }
+    } else if !order.is_repeat && order.is_shipped() && !order.shop.terms.address_bucket.is_empty() {
         context.confirm("warning: the shop delivers, but this order has no --address");
     }
     execute(context, chain, body, &args.execute).await

@@ -1,6 +1,8 @@
 //! Imports, lists and searches products.
 
-use wmall_chain_runtime::mall::{FileHash, Offer, OfferedVariant, Query, Ratings, Results, SHOPS, Search};
+use wmall_chain_runtime::mall::{
+    FileHash, Offer, OfferedVariant, Pricing, Query, Ratings, Results, SHOPS, Search,
+};
 use wmall_proto::{BucketName, FileId};
 use wmall_till::{Catalogue, CatalogueColumns, CatalogueTotals, Findings, Updated};
 
@@ -170,6 +172,10 @@ pub(super) async fn search(context: &Context, chain: &ChainClient, args: SearchA
         context.confirm("more products may match; add words, or raise --limit");
     }
     all.truncate(args.limit.into());
+    context.format.print(&all, |all| offers(all))
+}
+
+pub(super) fn offers(all: &[Offer]) -> String {
     let row = |Offer { product, variants, bid, .. }: &Offer| {
         let price = variants.iter().map(|variant| variant.price).min().unwrap_or(0);
         let [name, category] = [&product.details.name, &product.details.category].map(|text| printable(text));
@@ -182,19 +188,45 @@ pub(super) async fn search(context: &Context, chain: &ChainClient, args: SearchA
             bid.map_or("", |_| "paid").into(),
         ]
     };
-    context
-        .format
-        .print(&all, |all| table(&["id", "name", "category", "from", "rating", "place"], all.iter().map(row)))
+    table(&["id", "name", "category", "from", "rating", "place"], all.iter().map(row))
+}
+
+pub(super) async fn offer(chain: &ChainClient, id: u32) -> Outcome<Offer> {
+    let offer: Option<Offer> = chain.mall(Query::Product { id, at_ms: now_ms() }).await?;
+    offer.ok_or_else(|| {
+        Failure::check("not_found", format!("there is no product {id}"))
+            .hint("`wmall mall search` prints the ids")
+    })
+}
+
+/// A product with its variants.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct ShownProduct {
+    #[serde(flatten)]
+    offer: Offer,
+    /// The list and sale prices of each variant. Each is null before protocol 4.
+    pricing: Vec<Option<Pricing>>,
+}
+
+fn remarks(pricing: Pricing) -> String {
+    let sale =
+        pricing.sale.filter(|sale| now_ms() < sale.until_ms).map(|sale| match pricing.sale_at(now_ms()) {
+            Some(_) => {
+                format!("on sale until {}, list price {}", time(sale.until_ms), point(pricing.list_price))
+            }
+            None => {
+                format!("{} from {} until {}", point(sale.price), time(sale.from_ms), time(sale.until_ms))
+            }
+        });
+    Vec::from_iter(pricing.is_service.then(|| "service".into()).into_iter().chain(sale)).join("; ")
 }
 
 pub(super) async fn product(context: &Context, chain: &ChainClient, id: u32) -> Outcome {
-    let offer: Option<Offer> = chain.mall(Query::Product { id, at_ms: now_ms() }).await?;
-    let offer = offer.ok_or_else(|| {
-        Failure::check("not_found", format!("there is no product {id}"))
-            .hint("`wmall mall search` prints the ids")
-    })?;
+    let offer = offer(chain, id).await?;
     let shop = chain.member(&offer.product.merchant).await?;
-    context.format.print(&offer, |Offer { product, variants, is_for_sale, .. }| {
+    let pricing = chain.pricing(shop.account, offer.product.skus.clone()).await?;
+    context.format.print(&ShownProduct { offer, pricing }, |ShownProduct { offer, pricing }| {
+        let Offer { product, variants, is_for_sale, .. } = offer;
         let details = &product.details;
         let cid = |hash: &FileHash| FileId(hash.0).to_string();
         let mut all = vec![
@@ -210,19 +242,23 @@ pub(super) async fn product(context: &Context, chain: &ChainClient, id: u32) -> 
         );
         all.extend(details.description.iter().map(|hash| ("description", cid(hash))));
         all.extend(details.images.iter().map(|hash| ("image", cid(hash))));
-        let row = |one: &OfferedVariant| {
+        let row = |(one, pricing): (&OfferedVariant, &Option<Pricing>)| {
             vec![
                 printable(&one.sku),
                 printable(&one.name),
                 point(one.price),
                 one.available.to_string(),
                 limit(one),
+                pricing.map(remarks).unwrap_or_default(),
             ]
         };
         format!(
             "{}\n{}",
             fields(all),
-            table(&["sku", "variant", "price", "available", "limit"], variants.iter().map(row))
+            table(
+                &["sku", "variant", "price", "available", "limit", "note"],
+                variants.iter().zip(pricing).map(row)
+            )
         )
     })
 }

@@ -1,9 +1,11 @@
 //! `wmall order`: the steps of an order, its listings, and its delivery address.
 
 use wmall_chain_api::AddressSecret;
-use wmall_chain_runtime::mall::{Act, Line, Order, PAGE_SIZE, Query, Step, Units, WholeOrder};
+use wmall_chain_runtime::mall::{Act, Line, Order, OrderDetails, OrderNotice, PAGE_SIZE, Query, Step, Units};
+use wmall_mail::Mailbox;
 
 use super::buy::{PlaceArgs, parse_units, place};
+use super::message::{MailboxArgs, load_secret};
 use crate::cmd::chain::prelude::*;
 use crate::cmd::loyalty::merchant::{MerchantOf, parse_point, point};
 
@@ -35,7 +37,7 @@ pub(crate) enum OrderCommand {
     #[command(
         after_help = "wmall order place TEA GREEN-100=2 MUG --address home.txt --convert TEA=500 --key alice.key"
     )]
-    Place(PlaceArgs),
+    Place(Box<PlaceArgs>),
     /// Show an order with its lines and history, proven.
     #[command(after_help = "wmall order show 7")]
     Show {
@@ -69,7 +71,7 @@ pub(crate) enum OrderCommand {
     /// As the buyer, withdraw an order that is not accepted yet.
     #[command(after_help = "wmall order cancel 7 --key alice.key")]
     Cancel(StepArgs),
-    /// As the merchant, record that an accepted order is shipped.
+    /// As the merchant, record that an accepted order is shipped, picked up, or performed as a service.
     #[command(after_help = "wmall order ship 7 --tracking RR123456785GB --key shop.key")]
     Ship {
         #[command(flatten)]
@@ -151,18 +153,35 @@ pub(crate) enum OrderCommand {
     Address {
         /// Number of the order.
         order: u64,
-        /// Key file of the merchant.
+        /// Key file of the merchant. With --mailbox, staff give their own.
         #[arg(long, value_name = "FILE", env = "WMALL_KEY", required_unless_present = "address_secret")]
         key: Option<PathBuf>,
         /// File from `wmall mall secret`, for staff without the merchant's key.
         #[arg(long, value_name = "FILE", env = "WMALL_ADDRESS_SECRET")]
         address_secret: Option<PathBuf>,
+        #[command(flatten)]
+        mailbox: MailboxArgs,
     },
     /// Delete the delivery address of an order that is shipped or finished.
     #[command(after_help = "wmall order forget 7")]
     Forget {
         /// Number of the order.
         order: u64,
+        /// With --mailbox, the key file of the buyer, the merchant or its staff.
+        #[arg(long, value_name = "FILE", env = "WMALL_KEY")]
+        key: Option<PathBuf>,
+        #[command(flatten)]
+        mailbox: MailboxArgs,
+    },
+    /// List the latest changes of an account's orders, as a buyer and as a shop, newest first.
+    #[command(after_help = "wmall order notices alice.key --since 1day")]
+    Notices {
+        /// Its address, id or key file.
+        #[arg(value_parser = parse_account)]
+        account: AccountOf,
+        /// How far to look back. The list has at most 256 changes.
+        #[arg(long, value_name = "TIME", value_parser = parse_duration, default_value = "7days")]
+        since: Duration,
     },
 }
 
@@ -173,13 +192,22 @@ pub(crate) struct Address {
     address: String,
 }
 
-fn describe(WholeOrder { order, lines }: &WholeOrder) -> String {
+fn describe(OrderDetails { order, lines, charges }: &OrderDetails) -> String {
     let mut all = vec![
         ("order", format!("{}, {}", order.id, name_of(order.state))),
         ("buyer", order.buyer.address()),
         ("merchant", order.merchant.address()),
         ("total", format!("{} POINT, of which {} are refunded", point(order.total), point(order.refunded))),
     ];
+    if let Some(charges) = charges {
+        let method = format!("{} {}", name_of(charges.fulfilment), charges.method);
+        all.push(("delivery", format!("{}, for {}", method.trim(), point(charges.delivery_fee))));
+        all.extend((!charges.location.is_empty()).then(|| ("location", charges.location.clone())));
+        all.extend(
+            (!charges.coupon.is_empty())
+                .then(|| ("coupon", format!("{}, {} off", charges.coupon, point(charges.discount)))),
+        );
+    }
     all.extend(
         order
             .deadline_ms
@@ -247,9 +275,27 @@ async fn list(
     listing.end()
 }
 
-async fn address(context: &Context, chain: &ChainClient, id: u64, secrets: &[AddressSecret]) -> Outcome {
+/// Returns the service and the key that signs in, unless the command uses the store directly.
+fn through(mailbox: MailboxArgs, key: Option<&Path>) -> Outcome<Through> {
+    let key = key.ok_or_else(|| Failure::usage("the mailbox needs a key to sign in").hint("pass --key"));
+    mailbox.url.map(|service| Ok((service, load(key?)?))).transpose()
+}
+
+type Through = Option<(wmall_mail::ServiceUrl, KeyFile)>;
+
+async fn address(
+    context: &Context,
+    chain: &ChainClient,
+    id: u64,
+    secrets: &[AddressSecret],
+    through: Through,
+) -> Outcome {
     let order = chain.mall_order(id).await?.order;
-    let address = context.connect().await?.address_with(&order, secrets).await?.ok_or_else(|| {
+    let sealed = match &through {
+        Some((service, key)) => Mailbox::new(service, chain, key).address(&order).await?,
+        None => context.connect().await?.sealed_address(&order).await?,
+    };
+    let address = sealed.map(|file| file.open(secrets)).transpose()?.ok_or_else(|| {
         let why = if order.delivery.is_some() {
             "is not in the store; it may have been deleted"
         } else {
@@ -263,7 +309,7 @@ async fn address(context: &Context, chain: &ChainClient, id: u64, secrets: &[Add
         .print(&Address { address }, |found| Vec::from_iter(found.address.lines().map(printable)).join("\n"))
 }
 
-async fn forget(context: &Context, chain: &ChainClient, id: u64) -> Outcome {
+async fn forget(context: &Context, chain: &ChainClient, id: u64, through: Through) -> Outcome {
     let order = chain.mall_order(id).await?.order;
     if order.awaits_shipping() {
         return Err(Failure::refused(format!(
@@ -272,6 +318,9 @@ async fn forget(context: &Context, chain: &ChainClient, id: u64) -> Outcome {
         .hint("ship, reject or cancel the order first"));
     }
     let was_stored = match &order.delivery {
+        Some(_) if let Some((service, key)) = &through => {
+            Mailbox::new(service, chain, key).forget_address(id).await?
+        }
         Some(delivery) => context.connect().await?.delete_address(&order.buyer, delivery).await?,
         None => false,
     };
@@ -284,22 +333,33 @@ async fn forget(context: &Context, chain: &ChainClient, id: u64) -> Outcome {
 
 pub(crate) async fn run(context: &Context, chain: &ChainClient, command: OrderCommand) -> Outcome {
     let (args, step) = match command {
-        OrderCommand::Place(args) => return place(context, chain, args).await,
+        OrderCommand::Place(args) => return place(context, chain, *args).await,
         OrderCommand::Show { order } => {
-            return context.format.print(&chain.mall_order(order).await?, describe);
+            return context.format.print(&chain.order_details(order).await?, describe);
         }
         OrderCommand::Ls { whose, open, limit } => return list(context, chain, whose, open, limit).await,
-        OrderCommand::Address { order, key, address_secret } => {
-            let secrets = match address_secret {
-                Some(file) => vec![
-                    AddressSecret::load(&file)
-                        .map_err(|error| Failure::local("cannot load the address secret", &error))?,
-                ],
+        OrderCommand::Address { order, key, address_secret, mailbox } => {
+            let through = through(mailbox, key.as_deref())?;
+            let secrets = match load_secret(address_secret.as_deref())? {
+                Some(secret) => vec![secret],
                 None => AddressSecret::all_of(&load(&key.unwrap_or_default())?),
             };
-            return address(context, chain, order, &secrets).await;
+            return address(context, chain, order, &secrets, through).await;
         }
-        OrderCommand::Forget { order } => return forget(context, chain, order).await,
+        OrderCommand::Forget { order, key, mailbox } => {
+            return forget(context, chain, order, through(mailbox, key.as_deref())?).await;
+        }
+        OrderCommand::Notices { account, since } => {
+            let since_ms = now_ms().saturating_sub(since.as_millis() as u64);
+            let all: Vec<OrderNotice> =
+                chain.mall(Query::Notices { account: id_of(account)?, since_ms }).await?;
+            let row = |one: &OrderNotice| {
+                vec![time(one.at_ms), one.order.to_string(), name_of(one.state), printable(&one.note)]
+            };
+            return context
+                .format
+                .print(&all, |all| table(&["time", "order", "state", "note"], all.iter().map(row)));
+        }
         OrderCommand::Accept(args) => (args, Step::Accept),
         OrderCommand::Reject { args, reason } => (args, Step::Reject { reason }),
         OrderCommand::Cancel(args) => (args, Step::Cancel),

@@ -5,6 +5,10 @@ use wmall_chain_runtime::mall::{Act, SHOPS, STAKE, Shop, StockChange, Terms};
 use wmall_proto::{BucketName, ErrorCode};
 
 use super::catalogue::{self, ImportArgs, SearchArgs, stars};
+use super::customers::{self, CustomerCommand, RatingArgs};
+use super::inventory::{self, InventoryCommand};
+use super::policy::{self, PolicyCommand};
+use super::promotions::{self, CouponCommand, SaleArgs};
 use super::reports::{self, ReportCommand, SalesArgs};
 use crate::cmd::chain::prelude::*;
 use crate::cmd::equity::units::trimmed;
@@ -75,13 +79,13 @@ pub(crate) enum MallCommand {
     /// name stay listed. docs/guides/shop.md has the details.
     #[command(after_help = "wmall mall import catalogue.csv --bucket products --key shop.key")]
     Import(ImportArgs),
-    /// List a shop's variants with their stock, as one validator reports them.
+    /// List a shop's variants with their list prices and main stock, as one validator reports them.
     #[command(after_help = "wmall mall ls TEA")]
     Ls {
         /// Symbol of the merchant's points, or its address.
         merchant: MerchantOf,
     },
-    /// Change the stock of a variant.
+    /// Change the main stock of a variant.
     #[command(after_help = "wmall mall stock MUG --add 50 --reference delivery-7 --key shop.key")]
     Stock {
         /// The variant's SKU.
@@ -118,6 +122,38 @@ pub(crate) enum MallCommand {
     /// Buy and read reports on the sales of all shops by category.
     #[command(subcommand)]
     Report(ReportCommand),
+    /// Set delivery methods, stock locations, who may buy, and a second level of commission.
+    #[command(subcommand)]
+    Policy(PolicyCommand),
+    /// Lower prices for some time.
+    #[command(
+        after_help = "wmall mall sale MUG=9.90 --from 2027-11-11+08:00 --to 2027-11-12+08:00 --key shop.key"
+    )]
+    Sale(SaleArgs),
+    /// Mark variants as services, which need no delivery.
+    #[command(after_help = "wmall mall service TASTING --key shop.key")]
+    Service {
+        /// Up to 256 SKUs.
+        #[arg(required = true)]
+        skus: Vec<String>,
+        /// Mark them as goods again.
+        #[arg(long)]
+        off: bool,
+        #[command(flatten)]
+        acting: Acting,
+    },
+    /// Issue, list and end coupons.
+    #[command(subcommand)]
+    Coupon(CouponCommand),
+    /// Receive, count and move stock by location, and list the records.
+    #[command(subcommand)]
+    Inventory(InventoryCommand),
+    /// List and block a shop's customers.
+    #[command(subcommand)]
+    Customer(CustomerCommand),
+    /// Show a credit rating with its inputs, as one validator reports it.
+    #[command(after_help = "wmall mall rating --shop TEA")]
+    Rating(RatingArgs),
 }
 
 /// Rejects a bucket that does not exist. A merchant without access to the store cannot check, and may go on.
@@ -227,6 +263,17 @@ pub(crate) async fn run(context: &Context, command: MallCommand) -> Outcome {
             let act = Act::Delist { merchant: acting.merchant(&chain).await?, skus };
             execute(context, &chain, act.body(), &acting.execute).await
         }
+        MallCommand::Policy(command) => policy::run(context, &chain()?, command).await,
+        MallCommand::Sale(args) => promotions::sale(context, &chain()?, args).await,
+        MallCommand::Service { skus, off, acting } => {
+            let chain = chain()?;
+            let act = Act::SetServices { merchant: acting.merchant(&chain).await?, skus, is_service: !off };
+            execute(context, &chain, act.body(), &acting.execute).await
+        }
+        MallCommand::Coupon(command) => promotions::coupon(context, &chain()?, command).await,
+        MallCommand::Inventory(command) => inventory::run(context, &chain()?, command).await,
+        MallCommand::Customer(command) => customers::run(context, &chain()?, command).await,
+        MallCommand::Rating(args) => customers::rating(context, &chain()?, args).await,
         MallCommand::Search(args) => catalogue::search(context, &chain()?, args).await,
         MallCommand::Product { id } => catalogue::product(context, &chain()?, id).await,
         MallCommand::Sales(args) => reports::sales(context, &chain()?, args).await,

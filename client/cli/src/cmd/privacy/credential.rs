@@ -1,7 +1,7 @@
 //! `wmall credential`: weekly attributes from an issuer, and payments and polls under pseudonyms.
 
 use wmall_chain_runtime::credentials::{
-    Act, Allowance, Issuer, Purpose, PurposeId, PurposeTerms, end_of_week, week_of,
+    Act, Allowance, Issuer, Purpose, PurposeId, PurposeTerms, WeeklyCertificate, end_of_week, week_of,
 };
 use wmall_client::CredentialFile;
 
@@ -85,6 +85,9 @@ pub(crate) enum CredentialCommand {
         /// Certify the next week instead of the current one.
         #[arg(long)]
         next_week: bool,
+        /// Certify the accounts themselves, for shops that verify their buyers. They need not apply, and get no pseudonym.
+        #[arg(long)]
+        plain: bool,
         #[command(flatten)]
         execute: ExecuteArgs,
     },
@@ -180,6 +183,7 @@ async fn certify(
     holders: Vec<AccountOf>,
     set: &[(String, String)],
     week: u64,
+    is_plain: bool,
 ) -> Outcome<Body> {
     if holders.len() > MAX_HOLDERS {
         return Err(Failure::usage(format!("one command certifies at most {MAX_HOLDERS} holders")));
@@ -190,7 +194,11 @@ async fn certify(
     let values =
         values.ok_or_else(|| Failure::usage(format!("give --set for each of {:?}", issuer.attributes)))?;
     for holder in holders {
-        certificates.push(chain.certificate(&key, id_of(holder)?, (week, values.clone())).await?);
+        let holder = id_of(holder)?;
+        certificates.push(match is_plain {
+            true => WeeklyCertificate { holder, week, values: values.clone(), signature: Vec::new() },
+            false => chain.certificate(&key, holder, (week, values.clone())).await?,
+        });
     }
     Ok(Act::Certify { certificates }.body())
 }
@@ -287,8 +295,9 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: Credent
         CredentialCommand::Apply { issuer, execute } => {
             (chain.application(&execute.key()?, id_of(issuer)?)?, execute)
         }
-        CredentialCommand::Certify { holders, set, next_week, execute } => (
-            certify(chain, execute.key()?, holders, &set, week_of(now_ms()) + u64::from(next_week)).await?,
+        CredentialCommand::Certify { holders, set, next_week, plain, execute } => (
+            certify(chain, execute.key()?, holders, &set, week_of(now_ms()) + u64::from(next_week), plain)
+                .await?,
             execute,
         ),
         CredentialCommand::Pay { purpose, payment: MoveArgs { amount, asset, reference, execute } } => {

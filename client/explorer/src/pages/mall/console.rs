@@ -5,7 +5,7 @@ use wmall_ledger::AccountId;
 use wmall_pages::{Block, Cell, Document, Field};
 use wmall_runtime::clock::now_ms;
 
-use super::frame::{self, console, rating, shop_path};
+use super::frame::{self, console, forms, rating, shop_path};
 use super::orders::list;
 use crate::cells::{self, badge, count, point, words};
 use crate::error::{Result, sentence};
@@ -13,10 +13,6 @@ use crate::http::Params;
 use crate::language::tr;
 use crate::pages::path::ROWS;
 use crate::site::Visit;
-
-fn forms(visit: &Visit<'_>, merchant: &AccountId, all: &[&'static str]) -> Block {
-    visit.forms(all, &format!("?merchant={}", merchant.address()))
-}
 
 pub(super) async fn overview(visit: &Visit<'_>, merchant: AccountId, query: &Params) -> Result<Document> {
     let page = console(visit, &merchant, "Shop")?;
@@ -35,12 +31,22 @@ pub(super) async fn overview(visit: &Visit<'_>, merchant: AccountId, query: &Par
         true => badge("open", "stable"),
         false => badge("closed", "warning"),
     };
-    let facts = vec![
+    let mut facts = vec![
         ("storefront", frame::shop(visit, &merchant)),
         ("referral_commission", Cell::text(crate::words::percent(terms.referral_bps.into()))),
         ("earned_per_point", Cell::text(visit.names.points(&merchant, terms.earn))),
         ("address_bucket", words(&terms.address_bucket)),
     ];
+    if visit.has_protocol_4() {
+        facts.push(frame::credit(visit.mall(Query::ShopRating(merchant)).await?));
+        facts.push((
+            "monthly_statements",
+            cells::link(
+                "Advertising, reports and rewards",
+                format!("/rewards?account={}", merchant.address()),
+            ),
+        ));
+    }
     let head = [
         Block::Figures(vec![("state", state), ("stake", point(stake)), ("rating", rating(ratings))]),
         Block::Facts(facts),

@@ -2,10 +2,10 @@
 
 use serde_json::json;
 use wmall_chain_runtime::Audience;
-use wmall_chain_runtime::mall::Ratings;
+use wmall_chain_runtime::mall::{CreditRating, Ratings};
 use wmall_chain_runtime::members::Role;
 use wmall_ledger::AccountId;
-use wmall_pages::{Cell, Document};
+use wmall_pages::{Block, Cell, Document};
 
 use crate::error::Result;
 use crate::language::tr;
@@ -21,6 +21,9 @@ pub(crate) fn start(visit: &Visit<'_>, title: impl Into<String>) -> Document {
         visit.can_sign.then(|| ("Cart and wish list", "/cart".into())),
         visit.viewer.accounts.first().map(|_| ("Your orders", "/orders".into())),
         visit.viewer.accounts.iter().find(is_merchant).map(|merchant| ("Your shop", shop_path(merchant))),
+        (visit.can_sign && visit.has_protocol_4()).then(|| ("Messages", "/messages".into())),
+        visit.has_protocol_4().then(|| ("Invitations and rewards", "/rewards".into())),
+        (visit.has_protocol_4() && member(visit).is_some()).then(|| ("Data providers", "/providers".into())),
         visit.viewer.may_see(Audience::Governance).then(|| ("Disputes", "/orders/disputed".into())),
     ];
     Document::new(title).tabs(tabs.into_iter().flatten().collect())
@@ -41,9 +44,18 @@ pub(super) fn console(visit: &Visit<'_>, merchant: &AccountId, title: &str) -> R
         ("Sales", "/sales"),
         ("Market reports", "/reports"),
     ];
-    let tabs = tabs.map(|(label, path)| (label, format!("{}{path}", shop_path(merchant))));
+    let newer = [
+        ("Delivery and promotions", "/selling"),
+        ("Inventory", "/inventory"),
+        ("Customers", "/customers"),
+        ("Insights", "/insights"),
+    ];
+    let tabs = tabs
+        .into_iter()
+        .chain(newer.into_iter().filter(|_| visit.has_protocol_4()))
+        .map(|(label, path)| (label, format!("{}{path}", shop_path(merchant))));
     Ok(Document::new(tr!("{0} of {1}", crate::language::word(title), visit.names.who(merchant)))
-        .tabs(tabs.into()))
+        .tabs(tabs.collect()))
 }
 
 /// A merchant, linked to its products.
@@ -61,4 +73,24 @@ pub(super) fn rating(ratings: Ratings) -> Cell {
         count => tr!("{} of 5 stars ({})", format!("{:.1}", ratings.stars as f64 / count as f64), count),
     };
     Cell::new(text, json!(ratings))
+}
+
+/// Returns the first member that the caller is, or works for.
+pub(super) fn member(visit: &Visit<'_>) -> Option<AccountId> {
+    visit.viewer.accounts.iter().copied().find(|account| visit.names.members.contains_key(account))
+}
+
+pub(super) fn forms(visit: &Visit<'_>, merchant: &AccountId, all: &[&'static str]) -> Block {
+    visit.forms(all, &format!("?merchant={}", merchant.address()))
+}
+
+pub(super) fn credit(rating: CreditRating) -> (&'static str, Cell) {
+    let CreditRating { score, conduct, .. } = rating;
+    let text =
+        tr!("{} of 100 (good orders: {}, lost disputes: {})", score, conduct.closed, conduct.lost_disputes);
+    ("credit_rating", Cell::new(text, json!(rating)))
+}
+
+pub(super) fn location(name: &str) -> Cell {
+    Cell::new(if name.is_empty() { tr!("Main stock") } else { name.into() }, name).class("words")
 }

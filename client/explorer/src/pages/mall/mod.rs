@@ -2,8 +2,12 @@
 
 mod console;
 pub(crate) mod frame;
+mod insights;
 pub(crate) mod orders;
+mod providers;
 mod reports;
+mod rewards;
+mod selling;
 pub(crate) mod storefront;
 
 use futures_util::FutureExt;
@@ -30,6 +34,12 @@ pub(super) async fn route(visit: &Visit<'_>, path: &[&str], query: &Params) -> R
         ["shops", id, "sales"] => reports::sales(visit, parsed(id)?, query).boxed(),
         ["shops", id, "sales.csv"] => return reports::csv(visit, parsed(id)?, query).boxed().await,
         ["shops", id, "reports"] => reports::market(visit, parsed(id)?, query).boxed(),
+        ["shops", id, "selling"] => selling::policy(visit, parsed(id)?, query).boxed(),
+        ["shops", id, "inventory"] => selling::inventory(visit, parsed(id)?, query).boxed(),
+        ["shops", id, "customers"] => selling::customers(visit, parsed(id)?, query).boxed(),
+        ["shops", id, "insights"] => insights::page(visit, parsed(id)?, query).boxed(),
+        ["providers"] => providers::page(visit, query).boxed(),
+        ["rewards"] => rewards::page(visit, query).boxed(),
         _ => return Err(not_found("there is no such page")),
     };
     page.await.map(Reply::Page)

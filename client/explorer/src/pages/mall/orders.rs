@@ -2,7 +2,10 @@
 
 use futures_util::{StreamExt, TryStreamExt, stream};
 use wmall_chain_runtime::Audience;
-use wmall_chain_runtime::mall::{Line, Order, OrderState, PAGE_SIZE, Party, Query, Step, WholeOrder};
+use wmall_chain_runtime::mall::{
+    Charges, Line, Order, OrderDetails, OrderNotice, OrderState, PAGE_SIZE, Party, Query, Step,
+};
+use wmall_ledger::AccountId;
 use wmall_pages::{Block, Cell, Document};
 
 use super::frame::{self, start};
@@ -61,7 +64,26 @@ pub(super) async fn purchases(visit: &Visit<'_>, query: &Params) -> Result<Docum
         .first()
         .ok_or_else(|| denied("this page is not public", "Sign in to see your orders."))?;
     let orders = list(visit, Query::Purchases { buyer, before: None }, "/orders", query).await?;
-    Ok(start(visit, "Your orders").live().section("", orders))
+    let page = start(visit, "Your orders").live().section("", orders);
+    if !visit.has_protocol_4() {
+        return Ok(page);
+    }
+    Ok(page.section("", [Block::Facts(vec![frame::credit(visit.mall(Query::BuyerRating(buyer)).await?)])]))
+}
+
+/// Returns the last week's changes of an account's orders.
+pub(crate) async fn notices(visit: &Visit<'_>, account: AccountId) -> Result<Block> {
+    let since_ms = wmall_runtime::clock::now_ms().saturating_sub(7 * wmall_ledger::DAY_MS);
+    let all: Vec<OrderNotice> = visit.mall(Query::Notices { account, since_ms }).await?;
+    let rows = all
+        .iter()
+        .take(PAGE_SIZE)
+        .map(|one| [cells::time(one.at_ms), cells::order(one.order), state(one.state), words(&one.note)]);
+    Ok(Block::table(
+        ("order_notices", "No order has changed in the last week."),
+        ["time", "order", "state", "note"],
+        rows,
+    ))
 }
 
 pub(super) async fn disputed(visit: &Visit<'_>, query: &Params) -> Result<Document> {
@@ -71,7 +93,7 @@ pub(super) async fn disputed(visit: &Visit<'_>, query: &Params) -> Result<Docume
 }
 
 /// Returns an order that the caller may see.
-pub(crate) async fn find(visit: &Visit<'_>, id: u64) -> Result<WholeOrder> {
+pub(crate) async fn find(visit: &Visit<'_>, id: u64) -> Result<OrderDetails> {
     let viewer = &visit.viewer;
     let parties = viewer.accounts.iter().map(|party| Query::Order { id, party: Some(*party) });
     let offices = [
@@ -126,8 +148,20 @@ fn steps(visit: &Visit<'_>, order: &Order) -> Vec<&'static str> {
     all.into_iter().filter(|(_, step)| step.party(order.state) == Some(party)).map(|(name, _)| name).collect()
 }
 
+pub(crate) fn charge_facts(charges: &Charges) -> impl Iterator<Item = (&'static str, Cell)> + use<> {
+    let text = format!("{} {}", name_of(charges.fulfilment), charges.method);
+    [
+        Some(("fulfilment", Cell::new(text.trim(), serde_json::json!(charges)).class("words"))),
+        (!charges.location.is_empty()).then(|| ("location", words(&charges.location))),
+        (charges.delivery_fee > 0).then(|| ("delivery_fee", point(charges.delivery_fee))),
+        (charges.discount > 0).then(|| ("discount", point(charges.discount))),
+    ]
+    .into_iter()
+    .flatten()
+}
+
 pub(super) async fn page(visit: &Visit<'_>, id: u64) -> Result<Document> {
-    let WholeOrder { order, lines } = find(visit, id).await?;
+    let OrderDetails { order, lines, charges } = find(visit, id).await?;
     let figures = vec![
         ("state", state(order.state)),
         ("total", point(order.total)),
@@ -141,6 +175,7 @@ pub(super) async fn page(visit: &Visit<'_>, id: u64) -> Result<Document> {
             ("at_the_deadline", words(sentence(order.default_outcome()))),
         ]);
     }
+    facts.extend(charges.iter().flat_map(charge_facts));
     facts.extend(order.referrer.map(|referrer| ("referrer", visit.account(&referrer))));
     if let Some(paid) = order.payout {
         facts.extend([
@@ -158,11 +193,13 @@ pub(super) async fn page(visit: &Visit<'_>, id: u64) -> Result<Document> {
         .as_ref()
         .filter(|_| visit.can_sign)
         .map(|_| ("delivery_address", format!("/orders/{id}/address")));
+    let thread =
+        (visit.can_sign && visit.has_protocol_4()).then(|| ("messages", format!("/messages?order={id}")));
     let head = [
         Block::Figures(figures),
         Block::Facts(facts),
         visit.forms(&steps(visit, &order), &format!("?order={id}")),
-        Block::Links(address.into_iter().collect()),
+        Block::Links(address.into_iter().chain(thread).collect()),
     ];
     let rows = lines.iter().zip(products(visit, &lines).await?).map(|(line, (name, image))| {
         let [quantity, returning, returned] =

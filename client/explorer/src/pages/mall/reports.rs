@@ -11,6 +11,7 @@ use super::frame::{console, shop_path};
 use crate::cells::{self, count, point, words};
 use crate::error::{Result, denied, invalid, unavailable};
 use crate::http::{Params, Reply};
+use crate::language::word;
 use crate::pages::path::paged;
 use crate::site::Visit;
 
@@ -55,8 +56,8 @@ pub(super) async fn sales(visit: &Visit<'_>, merchant: AccountId, query: &Params
     let rows = rows.into_iter().map(|row| {
         [
             words(row.day),
-            words(row.sku),
-            words(row.name),
+            words(&row.sku),
+            words(if row.sku.is_empty() { word(&row.name) } else { &row.name }),
             count(row.quantity),
             count(row.returned),
             point(row.sales),

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use serde_json::json;
-use wmall_chain_runtime::mall::{Category, FileHash, Offer, OfferedVariant, Query, Results, Search, Shop};
+use wmall_chain_runtime::mall::{
+    Category, FileHash, Offer, OfferedVariant, Policy, Query, Results, Search, Shop,
+};
 use wmall_client::Source;
 use wmall_pages::{Block, Card, Cell, Document, Field, Form};
 use wmall_proto::FileId;
@@ -195,21 +197,54 @@ pub(super) async fn product(visit: &Visit<'_>, id: u32, query: &Params) -> Resul
         (!details.attributes.is_empty())
             .then(|| Block::table(("attributes", ""), ["attribute", "value"], attributes)),
     );
-    let variants = offer.variants.iter().map(|one| {
+    let pricing = visit.site.chain.pricing(product.merchant, product.skus.clone()).await?;
+    let variants = offer.variants.iter().zip(pricing).map(|(one, pricing)| {
+        let sale = pricing.and_then(|pricing| {
+            Some(tr!(
+                "{} after {}",
+                point(pricing.list_price),
+                wmall_pages::show_time(pricing.sale_at(now_ms())?.until_ms)
+            ))
+        });
+        let service =
+            pricing.filter(|pricing| pricing.is_service).map(|_| tr!("A service, with no delivery"));
+        let note = words(Vec::from_iter(sale.into_iter().chain(service)).join("; "));
         let limit = one.limit.map_or_else(cells::none, |limit| count(limit.into()));
-        [words(&one.sku), words(&one.name), cells::point(one.price), count(one.available), limit]
+        [words(&one.sku), words(&one.name), cells::point(one.price), count(one.available), limit, note]
     });
     let variants = Block::table(
         ("variants", "The merchant has delisted this product."),
-        ["sku", "variant", "price", "available", "limit_per_buyer"],
+        ["sku", "variant", "price", "available", "limit_per_buyer", "note"],
         variants,
     );
-    let page = start(visit, verbatim(&details.name))
+    let mut page = start(visit, verbatim(&details.name))
         .half("", about)
         .half("Buy", buying(visit, &offer, query))
         .section("Variants", [variants]);
-    Ok(match details.description {
-        Some(id) => page.section("Description", description(visit, id).await),
-        None => page,
+    if let Some(id) = details.description {
+        page = page.section("Description", description(visit, id).await);
+    }
+    if visit.has_protocol_4() {
+        page = page.section("Shop", shop_terms(visit, product.merchant).await?);
+    }
+    let ids = visit.site.bought_together(product).await;
+    let mut others =
+        futures_util::future::try_join_all(ids.into_iter().map(|id| self::offer(visit, id))).await?;
+    others.retain(|other| other.is_for_sale);
+    Ok(if others.is_empty() {
+        page
+    } else {
+        page.section("Often bought together", [cards(visit, ("bought_together", ""), &others, query)])
     })
+}
+
+async fn shop_terms(visit: &Visit<'_>, merchant: wmall_ledger::AccountId) -> Result<[Block; 3]> {
+    let policy: Policy = visit.mall(Query::Policy(merchant)).await?;
+    let facts = vec![
+        frame::credit(visit.mall(Query::ShopRating(merchant)).await?),
+        super::selling::buyers(visit, &policy).await?,
+    ];
+    let write =
+        visit.can_sign.then(|| ("write_to_the_shop", format!("/messages?with={}", merchant.address())));
+    Ok([Block::Facts(facts), super::selling::methods(&policy), Block::Links(write.into_iter().collect())])
 }

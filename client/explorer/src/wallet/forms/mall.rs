@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 
 use wmall_chain_api::{AddressSecret, show_amount};
 use wmall_chain_runtime::mall::{
-    self, Act, Query, Report, STAKE, Shop, StockChange, Target, Terms, Units, WholeOrder,
+    self, Act, OrderDetails, Query, Report, STAKE, Shop, StockChange, Target, Terms, Units,
 };
 use wmall_chain_runtime::wmall::WMALL_DECIMALS;
 use wmall_client::PayWith;
@@ -18,7 +18,7 @@ use crate::cells;
 use crate::error::{Result, invalid, mistyped};
 use crate::language::tr;
 use crate::names::point;
-use crate::pages::mall::orders::{find, products};
+use crate::pages::mall::orders::{charge_facts, find, products};
 use crate::wallet::actions::{Plan, Review};
 use crate::wallet::dialog::{Dialog, Intent, Step};
 use crate::wallet::mall::cart;
@@ -37,26 +37,24 @@ fn bucket() -> Field {
     text("bucket", "Bucket").optional().hint(hint)
 }
 
+/// Reads lines of `SKU = QUANTITY`.
+pub(super) fn units(text: &str) -> Result<Vec<Units>> {
+    text.lines().filter(|line| !line.trim().is_empty()).map(|line| line.parse().map_err(invalid)).collect()
+}
+
 fn goods(text: &str) -> Result<Vec<Units>> {
-    let units = |line: &str| {
-        let (sku, quantity) = line.rsplit_once('=')?;
-        Some(Units { sku: sku.trim().into(), quantity: quantity.trim().parse().ok()? })
-    };
-    let all = text
-        .lines()
-        .filter(|line| !line.trim().is_empty())
-        .map(|line| units(line).ok_or_else(|| invalid(format!("{line:?} is not SKU = QUANTITY"))));
-    let all = Vec::from_iter(all.collect::<Result<Vec<_>>>()?.into_iter().filter(|units| units.quantity > 0));
+    let all = Vec::from_iter(units(text)?.into_iter().filter(|units| units.quantity > 0));
     // The ledger takes an empty list for everything.
     if all.is_empty() { Err(invalid("name at least one unit to return")) } else { Ok(all) }
 }
 
-async fn order(form: &mut Dialog<'_>) -> Result<WholeOrder> {
+async fn order(form: &mut Dialog<'_>) -> Result<OrderDetails> {
     find(form.visit, form.hidden("order")?).await
 }
 
-fn update(form: &mut Dialog<'_>, WholeOrder { order, lines }: &WholeOrder, step: mall::Step) -> Step {
-    let returning = lines.iter().map(|line| line.value(line.returning)).fold(0, u64::saturating_add);
+fn update(form: &mut Dialog<'_>, details: &OrderDetails, step: mall::Step) -> Step {
+    let order = &details.order;
+    let returning = details.charges().pending_refund(&details.lines);
     form.facts.extend(order.deadline_ms.map(|_| ("in_escrow", cells::point(order.kept()))));
     form.facts.extend((returning > 0).then(|| ("pending_return", cells::point(returning))));
     form.facts.extend((!step.note().is_empty()).then(|| ("note", cells::words(step.note()))));
@@ -67,6 +65,15 @@ pub(super) async fn checkout(form: &mut Dialog<'_>) -> Step {
     let merchant = form.hidden("merchant")?;
     let shop = form.chain.shop(&merchant).await?;
     let names = &form.visit.names;
+    let mut choices = wmall_client::Checkout::default();
+    let methods = form.chain.shop_policy(&merchant).await?.methods;
+    if !methods.is_empty() {
+        let options = methods.iter().map(|one| (&one.name, format!("{}, {}", one.name, point(one.fee))));
+        choices.choices.method = form.field(Field::select("method", "Delivery", options)).text().into();
+    }
+    if form.visit.has_protocol_4() {
+        choices.choices.coupon = form.field(text("coupon", "Coupon").optional()).text().into();
+    }
     let address = Field::new("textarea", "address", "Delivery address")
         .optional()
         .hint("It is encrypted to the shop, and never reaches the ledger.");
@@ -88,7 +95,6 @@ pub(super) async fn checkout(form: &mut Dialog<'_>) -> Step {
     if lines.is_empty() {
         return Err(invalid("your cart has nothing of this shop").into());
     }
-    let mut choices = wmall_client::Checkout::default();
     choices.lines = cart::units(&lines);
     choices.reference = cart::reference(&lines);
     choices.referrer = lines.iter().rev().find_map(|line| line.referrer);
@@ -108,19 +114,22 @@ pub(super) async fn checkout(form: &mut Dialog<'_>) -> Step {
         choices.pay_with.push(PayWith { merchant: form.program(symbol).await?.merchant, units: None });
     }
     let mut order = form.chain.checkout(buyer, shop, choices).await.map_err(mistyped)?;
+    form.facts.extend(order.charges.iter().flat_map(charge_facts));
     let days = order.purchase.min_return_days;
     form.facts.push(("shortest_return_period", Cell::new(tr!("{} days", days), days)));
     form.facts.extend(order.purchase.referrer.map(|referrer| ("referrer", names.account_cell(&referrer))));
     let (shown, address) = match Vec::from_iter(address.lines()) {
-        lines if lines.is_empty() => (tr!("No address"), None),
+        lines if lines.is_empty() || !order.is_shipped() => (tr!("No address"), None),
         lines => {
-            form.visit.site.required_store()?;
+            if form.visit.site.service.get().is_none() {
+                form.visit.site.required_store()?;
+            }
             (lines.join(", "), order.deliver_to(&lines.join("\n"))?)
         }
     };
     form.facts.push(("deliver_to", cells::words(shown)));
     let rest = Checkout { carts: form.carts.clone(), buyer, lines, address };
-    Ok(Intent::Order(Act::Place(order.purchase.into()).body(), rest))
+    Ok(Intent::Order(order.action().body(), rest))
 }
 
 async fn confirm(form: &mut Dialog<'_>, step: mall::Step, title: &'static str, about: &'static str) -> Step {

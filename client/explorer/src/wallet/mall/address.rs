@@ -1,6 +1,6 @@
 //! Shows an order's delivery address to its shop, and deletes it for either party.
 
-use wmall_chain_api::AddressSecret;
+use wmall_chain_api::{AddressSecret, KeyFile};
 use wmall_pages::{Block, Document, Form};
 
 use crate::error::{Result, invalid};
@@ -11,12 +11,13 @@ use crate::site::Visit;
 
 pub(crate) async fn page(
     visit: &Visit<'_>,
+    key: &KeyFile,
     id: u64,
     secrets: &[AddressSecret],
     delete: bool,
 ) -> Result<Document> {
     let order = find(visit, id).await?.order;
-    let store = visit.site.required_store()?;
+    let mailbox = visit.site.mailbox(key);
     let delivery = order
         .delivery
         .as_ref()
@@ -29,9 +30,17 @@ pub(crate) async fn page(
             return Err(invalid("the order is not shipped, so the shop still needs its address")
                 .hint("Delete it later."));
         }
-        store.delete_address(&order.buyer, delivery).await.map(|_| gone())?
+        match mailbox {
+            Some(mailbox) => mailbox.forget_address(id).await?,
+            None => visit.site.required_store()?.delete_address(&order.buyer, delivery).await?,
+        };
+        gone()
     } else if visit.viewer.accounts.contains(&order.merchant) {
-        store.address_with(&order, secrets).await?.map_or_else(gone, |text| {
+        let sealed = match mailbox {
+            Some(mailbox) => mailbox.address(&order).await?,
+            None => visit.site.required_store()?.sealed_address(&order).await?,
+        };
+        sealed.map(|file| file.open(secrets)).transpose()?.map_or_else(gone, |text| {
             text.lines().map(crate::language::verbatim).map(Block::Text).chain(form).collect()
         })
     } else {

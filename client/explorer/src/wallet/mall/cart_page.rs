@@ -19,8 +19,14 @@ use crate::site::Visit;
 const MAX_WISHES: usize = 100;
 
 async fn of_shop(visit: &Visit<'_>, merchant: AccountId, lines: &[Line]) -> Result<[Block; 3]> {
-    let skus = lines.iter().map(|line| line.sku.clone()).collect();
-    let variants: Vec<Option<OfferedVariant>> = visit.mall(Query::Variants { merchant, skus }).await?;
+    let skus = Vec::from_iter(lines.iter().map(|line| line.sku.clone()));
+    let pricing = visit.site.chain.pricing(merchant, skus.clone()).await?;
+    let mut variants: Vec<Option<OfferedVariant>> = visit.mall(Query::Variants { merchant, skus }).await?;
+    for (variant, pricing) in
+        variants.iter_mut().zip(pricing).filter_map(|(variant, pricing)| variant.as_mut().zip(pricing))
+    {
+        variant.price = pricing.price_at(wmall_runtime::clock::now_ms());
+    }
     let cost = |(line, variant): (&Line, &Option<OfferedVariant>)| {
         variant.as_ref().map_or(0, |one| one.price.saturating_mul(line.quantity.into()))
     };

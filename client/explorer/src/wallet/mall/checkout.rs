@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use wmall_chain_api::KeyFile;
 use wmall_client::SealedAddress;
 use wmall_ledger::AccountId;
 use wmall_runtime::clock::now_ms;
@@ -23,7 +24,7 @@ pub(crate) struct Checkout {
 
 impl Checkout {
     /// Records the order in the cart's file, and stores the address, which must be durable before the order cites it.
-    pub(crate) async fn begin(&self, site: &Site) -> Result<()> {
+    pub(crate) async fn begin(&self, site: &Site, key: &KeyFile) -> Result<()> {
         let merchant_of = |lines: &[Line]| lines.first().map(|line| line.merchant);
         self.carts.change(&self.buyer, |cart| {
             if cart.sent.iter().any(|sent| merchant_of(&sent.lines) == merchant_of(&self.lines)) {
@@ -34,8 +35,11 @@ impl Checkout {
             Ok(())
         })?;
         let Some(address) = &self.address else { return Ok(()) };
-        let stored = site.required_store()?.put_address(address).await;
-        Ok(stored.inspect_err(|_| drop(self.carts.conclude(&self.buyer, &self.lines, false)))?)
+        let stored = match site.mailbox(key).zip(merchant_of(&self.lines)) {
+            Some((mailbox, merchant)) => mailbox.put_address(merchant, address).await.map_err(Into::into),
+            None => site.required_store()?.put_address(address).await.map_err(Into::into),
+        };
+        stored.inspect_err(|_| drop(self.carts.conclude(&self.buyer, &self.lines, false)))
     }
 
     /// Records a known outcome. If the file cannot be written, the cart asks the chain later.

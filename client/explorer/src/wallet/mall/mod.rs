@@ -5,3 +5,4 @@ pub(super) mod cart;
 pub(super) mod cart_page;
 pub(super) mod checkout;
 pub(super) mod import;
+pub(super) mod messages;

@@ -1,0 +1,261 @@
+//! `wmall data`: exports, and a shop's insights.
+
+use wmall_client::ChainError;
+use wmall_data::{
+    Alert, BoughtTogether, CustomerScore, Destination, ExportError, Insights, Recent, Scope, Segment,
+    SegmentTotal,
+};
+
+use super::catalogue::{offer, offers};
+use super::providers::{self, ProviderCommand};
+use crate::cmd::chain::prelude::*;
+use crate::cmd::loyalty::merchant::{MerchantOf, point};
+use crate::cmd::parse::parse_bucket;
+
+#[derive(Debug, Args)]
+#[command(group = clap::ArgGroup::new("scope").required(true), group = clap::ArgGroup::new("destination").required(true))]
+pub(crate) struct ExportArgs {
+    /// The history of this account, and the closed orders of its shop: its address, id or key file.
+    #[arg(long, group = "scope", value_parser = parse_account)]
+    account: Option<AccountOf>,
+    /// Likewise for a merchant: the symbol of its points, or its address.
+    #[arg(long, group = "scope")]
+    shop: Option<MerchantOf>,
+    /// All blocks and shops. This needs an auditor's token.
+    #[arg(long, group = "scope")]
+    all: bool,
+    /// Directory to write to. It must be empty, or have the same export.
+    #[arg(long, group = "destination")]
+    dir: Option<PathBuf>,
+    /// Likewise in a bucket.
+    #[arg(long, group = "destination", value_name = "BUCKET[/PREFIX]")]
+    bucket: Option<String>,
+    /// First block of a new export, if the validators no longer index the earlier ones.
+    #[arg(long, value_name = "HEIGHT", default_value_t = 0)]
+    from: u64,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ShopArgs {
+    /// Symbol of the merchant's points, or its address.
+    merchant: MerchantOf,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum DataCommand {
+    /// Write the events that your token may see as tables. Running it again adds what is new.
+    ///
+    /// The tables are JSON Lines files. docs/guides/data.md describes them, and queries them with DuckDB. Run it at
+    /// least once a year: orders leave the ledger's state after 400 days, and with it the tables of orders.
+    #[command(after_help = "wmall data export --shop TEA --dir tables")]
+    Export(ExportArgs),
+    /// Group a shop's customers by recency, frequency and value.
+    #[command(after_help = "wmall data segments TEA")]
+    Segments(ShopArgs),
+    /// List each customer's scores and segment, the most valuable first.
+    #[command(after_help = "wmall data customers TEA --segment at-risk")]
+    Customers {
+        #[command(flatten)]
+        shop: ShopArgs,
+        /// Only this segment.
+        #[arg(long, value_parser = parse_choice::<Segment>)]
+        segment: Option<Segment>,
+    },
+    /// Show how many customers of each first month ordered again in the later months.
+    #[command(after_help = "wmall data cohorts TEA")]
+    Cohorts(ShopArgs),
+    /// Show how far recent orders have got.
+    #[command(after_help = "wmall data funnel TEA --days 7")]
+    Funnel {
+        #[command(flatten)]
+        shop: ShopArgs,
+        /// Count the orders that were placed today, and on this many days before.
+        #[arg(long, value_name = "N", default_value_t = 30)]
+        days: u64,
+    },
+    /// Forecast a week of redemptions of a merchant's points, with the error on past days.
+    #[command(after_help = "wmall data forecast TEA")]
+    Forecast(ShopArgs),
+    /// List unusual activity of staff and unusual refunds in the last seven days.
+    #[command(after_help = "wmall data alerts TEA")]
+    Alerts(ShopArgs),
+    /// List the goods that are often bought with a product. This needs its shop's token.
+    #[command(after_help = "wmall data together 1")]
+    Together {
+        /// The product's id.
+        product: u32,
+    },
+    /// Sell and buy reports on the shops that have opted in.
+    #[command(subcommand)]
+    Report(ProviderCommand),
+}
+
+async fn export(context: &Context, chain: &ChainClient, args: ExportArgs) -> Outcome {
+    let scope = match (args.account, args.shop) {
+        (Some(account), _) => Scope::Account(id_of(account)?),
+        (_, Some(shop)) => Scope::Account(shop.account(chain).await?),
+        _ => Scope::Everything,
+    };
+    let destination = match args.bucket {
+        Some(text) => {
+            let path = format!("{}/", text.trim_end_matches('/'));
+            let (bucket, prefix) = path.split_once('/').unwrap_or_default();
+            Destination::Bucket(
+                context.connect().await?,
+                parse_bucket(bucket).map_err(Failure::usage)?,
+                prefix.into(),
+            )
+        }
+        None => Destination::Directory(args.dir.unwrap_or_default()),
+    };
+    let exported =
+        wmall_data::export(chain, scope, &destination, args.from).await.map_err(|failed| match failed {
+            ExportError::Chain(why @ ChainError::Refused(_)) => Failure::from(why)
+                .hint("use a validator with a complete index, or start a new export with --from"),
+            ExportError::Chain(why) => why.into(),
+            ExportError::Store(why) => why.into(),
+            ExportError::Local(why) => Failure::local("cannot write the export", &why)
+                .hint("correct that, and run the command again"),
+            ExportError::Busy => {
+                Failure::check("locked", failed.to_string()).hint("wait until it has finished")
+            }
+            ExportError::Foreign => {
+                Failure::check("not_empty", failed.to_string()).hint("choose an empty directory or prefix")
+            }
+            _ => Failure::check("not_found", failed.to_string())
+                .hint("try again; if this persists, start a new export"),
+        })?;
+    context.format.print(&exported, |done| {
+        let rows = done.rows.iter().map(|(name, rows)| format!("{rows} {name}"));
+        let added = if done.rows.is_empty() { "nothing".into() } else { Vec::from_iter(rows).join(", ") };
+        format!("added {added}, up to block {}", done.height)
+    })
+}
+
+/// Returns a result, after a warning if its inputs are incomplete.
+fn noted<T>(context: &Context, Recent { result, cut_ms, .. }: Recent<T>) -> T {
+    if let Some(at_ms) = cut_ms {
+        context.confirm(format!(
+            "warning: the activity before {} is left out, because there is too much or the validator's index is short",
+            time(at_ms)
+        ));
+    }
+    result
+}
+
+async fn forecast(context: &Context, of: Insights<'_>) -> Outcome {
+    let decimals = of.chain.points(&of.merchant).await?.decimals;
+    context.format.print(&noted(context, of.forecast().await?), |found| {
+        if found.days.is_empty() {
+            return "a forecast needs seven whole days of history".into();
+        }
+        let rows = found
+            .days
+            .iter()
+            .map(|day| vec![format!("{:.10}", time(day.day_ms)), show_amount(day.units, decimals)]);
+        let error = match found.error_percent.zip(found.naive_error_percent) {
+            Some((own, naive)) => format!(
+                "{own}% on the last {} days; repeating the week before had {naive}%",
+                found.tested_days
+            ),
+            None => "not known yet".into(),
+        };
+        format!("{}\n\nerror: {error}", table(&["day", "points"], rows))
+    })
+}
+
+async fn alerts(context: &Context, of: Insights<'_>) -> Outcome {
+    let all = noted(context, of.alerts().await?);
+    let decimals = match of.chain.points(&of.merchant).await {
+        Err(ChainError::NotFound(_)) => 0,
+        found => found?.decimals,
+    };
+    let row = |alert: &Alert| {
+        let [value, usual] =
+            [alert.value, alert.usual].map(|units| show_amount(units, alert.kind.decimals(decimals)));
+        vec![
+            format!("{:.10}", time(alert.day_ms)),
+            name_of(alert.kind),
+            alert.account.address(),
+            value,
+            usual,
+        ]
+    };
+    context
+        .format
+        .print(&all, |all| table(&["day", "alert", "account", "value", "usual"], all.iter().map(row)))
+}
+
+pub(crate) async fn run(context: &Context, chain: &ChainClient, command: DataCommand) -> Outcome {
+    let of =
+        async |shop: ShopArgs| Outcome::Ok(Insights { chain, merchant: shop.merchant.account(chain).await? });
+    let purchases = async |shop| Outcome::Ok(noted(context, of(shop).await?.purchases().await?));
+    match command {
+        DataCommand::Export(args) => export(context, chain, args).await,
+        DataCommand::Segments(shop) => {
+            let all = wmall_data::segments(&wmall_data::scores(&purchases(shop).await?, now_ms()));
+            let row = |one: &SegmentTotal| {
+                vec![
+                    name_of(one.segment),
+                    one.customers.to_string(),
+                    one.orders.to_string(),
+                    point(one.spent),
+                ]
+            };
+            context
+                .format
+                .print(&all, |all| table(&["segment", "customers", "orders", "spent"], all.iter().map(row)))
+        }
+        DataCommand::Customers { shop, segment } => {
+            let mut all = wmall_data::scores(&purchases(shop).await?, now_ms());
+            all.retain(|one| segment.is_none_or(|segment| segment == one.segment));
+            let row = |one: &CustomerScore| {
+                let scores = format!("{} {} {}", one.recency, one.frequency, one.value);
+                vec![
+                    one.account.address(),
+                    one.days.to_string(),
+                    one.orders.to_string(),
+                    point(one.spent),
+                    scores,
+                    name_of(one.segment),
+                ]
+            };
+            context.format.print(&all, |all| {
+                table(&["customer", "days", "orders", "spent", "scores", "segment"], all.iter().map(row))
+            })
+        }
+        DataCommand::Cohorts(shop) => {
+            context.format.print(&wmall_data::cohorts(&purchases(shop).await?, now_ms()), |all| {
+                let rows = all.iter().map(|one| {
+                    vec![
+                        one.month.clone(),
+                        one.active[0].to_string(),
+                        one.retention().map(|percent| format!("{percent:>3}% ")).collect(),
+                    ]
+                });
+                table(&["first month", "customers", "ordered in each later month"], rows)
+            })
+        }
+        DataCommand::Funnel { shop, days } => {
+            context.format.print(&noted(context, of(shop).await?.funnel(days).await?), |funnel| {
+                let rows = funnel.rows().map(|(state, orders, percent)| {
+                    vec![name_of(state), orders.to_string(), format!("{percent}%")]
+                });
+                table(&["reached", "orders", "share"], rows)
+            })
+        }
+        DataCommand::Forecast(shop) => forecast(context, of(shop).await?).await,
+        DataCommand::Alerts(shop) => alerts(context, of(shop).await?).await,
+        DataCommand::Together { product } => {
+            let merchant = offer(chain, product).await?.product.merchant;
+            let mut all = Vec::new();
+            for id in BoughtTogether::new(noted(context, Insights { chain, merchant }.purchases().await?))
+                .with(product, 10)
+            {
+                all.push(offer(chain, id).await?);
+            }
+            context.format.print(&all, |all| offers(all))
+        }
+        DataCommand::Report(command) => providers::run(context, chain, command).await,
+    }
+}

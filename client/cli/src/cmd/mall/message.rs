@@ -1,0 +1,255 @@
+//! `wmall message`.
+
+use std::io::Read;
+
+use wmall_chain_api::AddressSecret;
+use wmall_mail::{Letter, Letters, MAX_TEXT, Mailbox, Relation, ServiceUrl, Thread};
+
+use crate::cmd::chain::prelude::*;
+use crate::cmd::loyalty::merchant::{MerchantOf, merchant_of};
+
+#[derive(Debug, Args)]
+pub(crate) struct MailboxArgs {
+    /// URL of an explorer that runs the mailbox service.
+    #[arg(id = "mailbox", long, value_name = "URL", env = "WMALL_MAILBOX")]
+    pub(crate) url: Option<ServiceUrl>,
+}
+
+impl MailboxArgs {
+    pub(crate) fn required(&self) -> Outcome<&ServiceUrl> {
+        self.url.as_ref().ok_or_else(|| {
+            Failure::usage("this needs the explorer's URL").hint("pass --mailbox, or set WMALL_MAILBOX")
+        })
+    }
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct OwnerArgs {
+    #[command(flatten)]
+    mailbox: MailboxArgs,
+    #[command(flatten)]
+    sign: SignArgs,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct StaffArgs {
+    /// As staff, use the threads of this shop's orders: the symbol of its points, or its address.
+    #[arg(long, env = "WMALL_MERCHANT")]
+    merchant: Option<MerchantOf>,
+    /// File from `wmall mall secret`, with which staff read those threads.
+    #[arg(long, value_name = "FILE", env = "WMALL_ADDRESS_SECRET")]
+    address_secret: Option<PathBuf>,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct RelateArgs {
+    /// An address, or the symbol of a merchant's points.
+    account: MerchantOf,
+    #[command(flatten)]
+    owner: OwnerArgs,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum MessageCommand {
+    /// Turn messages on, by publishing your reader key.
+    #[command(after_help = "wmall message register --key alice.key")]
+    Register(ExecuteArgs),
+    /// Send a message. If the recipient could not otherwise reply, you also follow it.
+    #[command(after_help = "wmall message send --order 7 --file question.txt --key alice.key")]
+    Send {
+        /// The text, of at most 4,096 bytes.
+        #[arg(required_unless_present = "file")]
+        text: Option<String>,
+        /// Read the text from this file, or `-` for stdin, which keeps it out of the shell's history.
+        #[arg(long, conflicts_with = "text")]
+        file: Option<PathBuf>,
+        /// The recipient: an address, or the symbol of a merchant's points.
+        #[arg(long, value_name = "ACCOUNT", required_unless_present = "order")]
+        to: Option<MerchantOf>,
+        /// Write to the other party of this order, in its thread.
+        #[arg(long, conflicts_with = "to")]
+        order: Option<u64>,
+        #[command(flatten)]
+        owner: OwnerArgs,
+    },
+    /// Read your messages, newest first.
+    #[command(after_help = "wmall message ls --order 7 --key alice.key")]
+    Ls {
+        /// Only the thread with this account, outside any order.
+        #[arg(long, value_name = "ACCOUNT")]
+        with: Option<MerchantOf>,
+        /// Only the thread of this order.
+        #[arg(long, conflicts_with = "with")]
+        order: Option<u64>,
+        /// Maximum number of messages.
+        #[arg(long, value_name = "N", default_value_t = 50)]
+        limit: u16,
+        #[command(flatten)]
+        staff: StaffArgs,
+        #[command(flatten)]
+        owner: OwnerArgs,
+    },
+    /// Let an arbiter read the messages that a disputed order has so far.
+    #[command(after_help = "wmall message disclose 7 --arbiter $ACCOUNT --key alice.key")]
+    Disclose {
+        /// Number of the order.
+        order: u64,
+        /// The arbiter's address, from `wmall member ls`.
+        #[arg(long, value_name = "ACCOUNT")]
+        arbiter: AccountId,
+        #[command(flatten)]
+        staff: StaffArgs,
+        #[command(flatten)]
+        owner: OwnerArgs,
+    },
+    /// Let a shop or another account write to you.
+    #[command(after_help = "wmall message follow TEA --key alice.key")]
+    Follow(RelateArgs),
+    /// Reject all messages of an account.
+    #[command(after_help = "wmall message block TEA --key alice.key")]
+    Block(RelateArgs),
+    /// Neither follow nor block an account.
+    #[command(visible_aliases = ["unfollow", "unblock"], after_help = "wmall message reset TEA --key alice.key")]
+    Reset(RelateArgs),
+    /// List whom you follow and block.
+    #[command(after_help = "wmall message contacts --key alice.key")]
+    Contacts(OwnerArgs),
+    /// List who follows you.
+    #[command(after_help = "wmall message followers --key shop.key")]
+    Followers(OwnerArgs),
+}
+
+/// A message that the service has stored.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "SentMessage")]
+pub(crate) struct Sent {
+    id: Hex,
+}
+
+/// Reads a short text from a file or stdin. A longer one is rejected when it is sealed.
+pub(super) fn read_text(file: &Path) -> Outcome<String> {
+    let read = match file == Path::new("-") {
+        true => std::io::read_to_string(std::io::stdin().take(16 * MAX_TEXT as u64)),
+        false => wmall_runtime::text::read(file),
+    };
+    read.map_err(|error| Failure::local(format!("cannot read {}", file.display()), &error))
+}
+
+pub(super) fn load_secret(file: Option<&Path>) -> Outcome<Option<AddressSecret>> {
+    file.map(AddressSecret::load)
+        .transpose()
+        .map_err(|error| Failure::local("cannot load the address secret", &error))
+}
+
+async fn thread(
+    chain: &ChainClient,
+    with: Option<&MerchantOf>,
+    order: Option<u64>,
+) -> Outcome<Option<Thread>> {
+    Ok(match with {
+        Some(other) => Some(Thread::With(other.account(chain).await?)),
+        None => order.map(Thread::Order),
+    })
+}
+
+/// The text is indented, so that it cannot pass for another message's heading.
+fn show(letter: &Letter) -> String {
+    let order = letter.order.map(|order| format!(", order {order}")).unwrap_or_default();
+    let author = if letter.author == letter.from {
+        String::new()
+    } else {
+        format!("\nby   {}", letter.author.address())
+    };
+    let warning = if letter.is_verified { "" } else { " (sender not verified)" };
+    let text = letter
+        .text
+        .as_ref()
+        .map_or("(sealed to another key; staff need --address-secret)\n".into(), |text| {
+            String::from_iter(text.lines().map(|line| format!("    {}\n", printable(line))))
+        });
+    format!(
+        "{}{order}{warning}\nfrom {}{author}\nto   {}\n{text}",
+        time(letter.sent_ms),
+        letter.from.address(),
+        letter.to.address()
+    )
+}
+
+async fn list(context: &Context, mailbox: &Mailbox<'_>, thread: Option<Thread>, limit: usize) -> Outcome {
+    let mut all = Vec::new();
+    let mut after = None;
+    for _ in 0..limit {
+        let Letters { letters, next, .. } = mailbox.read(thread, after).await?;
+        all.extend(letters);
+        after = next.filter(|_| all.len() < limit);
+        if after.is_none() {
+            break;
+        }
+    }
+    all.truncate(limit);
+    context.format.print(&all, |all| {
+        if all.is_empty() { "no messages".into() } else { Vec::from_iter(all.iter().map(show)).join("\n") }
+    })
+}
+
+pub(crate) async fn run(context: &Context, chain: &ChainClient, command: MessageCommand) -> Outcome {
+    use MessageCommand::{Block, Contacts, Disclose, Follow, Followers, Ls, Register, Reset, Send};
+    let owner = match &command {
+        Register(args) => return execute(context, chain, Mailbox::registration(&args.key()?), args).await,
+        Send { owner, .. }
+        | Ls { owner, .. }
+        | Disclose { owner, .. }
+        | Contacts(owner)
+        | Followers(owner) => owner,
+        Follow(args) | Block(args) | Reset(args) => &args.owner,
+    };
+    let key = load(&owner.sign.key)?;
+    let mut mailbox = Mailbox::new(owner.mailbox.required()?, chain, &key);
+    if let Ls { staff, .. } | Disclose { staff, .. } = &command {
+        let account = merchant_of(chain, staff.merchant.as_ref(), Some(&key)).await?;
+        mailbox = mailbox.for_shop(account, load_secret(staff.address_secret.as_deref())?.as_ref());
+    }
+    let relate = async |args: &RelateArgs, relation, done: &str| {
+        let other = args.account.account(chain).await?;
+        mailbox.relate(other, relation).await?;
+        context.confirm(format!("you {done} {}", other.address()));
+        Ok(())
+    };
+    match &command {
+        Register(_) => Ok(()),
+        Send { text, file, to, order, .. } => {
+            let text = file.as_deref().map(read_text).transpose()?.or(text.clone()).unwrap_or_default();
+            let thread = thread(chain, to.as_ref(), *order)
+                .await?
+                .ok_or_else(|| Failure::usage("give --to or --order"))?;
+            let envelope = mailbox.seal(thread, &text).await?;
+            mailbox.send(&envelope).await?;
+            context.format.print(&Sent { id: envelope.id() }, |sent| format!("sent {}", sent.id))
+        }
+        Ls { with, order, limit, .. } => {
+            list(context, &mailbox, thread(chain, with.as_ref(), *order).await?, (*limit).into()).await
+        }
+        Disclose { order, arbiter, .. } => {
+            context.confirm(format!("messages disclosed: {}", mailbox.disclose(*order, *arbiter).await?));
+            Ok(())
+        }
+        Follow(args) => relate(args, Relation::Follow, "follow").await,
+        Block(args) => relate(args, Relation::Block, "block").await,
+        Reset(args) => relate(args, Relation::Neutral, "neither follow nor block").await,
+        Contacts(_) => context.format.print(&mailbox.contacts().await?, |found| {
+            let lists = [("followed", &found.following), ("blocked", &found.blocked)];
+            table(
+                &["account", "state"],
+                lists
+                    .into_iter()
+                    .flat_map(|(state, all)| all.iter().map(move |one| vec![one.address(), state.into()])),
+            )
+        }),
+        Followers(_) => {
+            let fetch = async |last| Ok(mailbox.followers(last).await?);
+            Listing::new(context.format, &["follower"])
+                .after_last(fetch, |one: &AccountId| vec![one.address()])
+                .await
+        }
+    }
+}

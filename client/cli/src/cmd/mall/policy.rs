@@ -1,0 +1,169 @@
+//! `wmall mall policy`. Each change reads the proven policy, and sends it back.
+
+use wmall_chain_runtime::credentials::PurposeId;
+use wmall_chain_runtime::mall::{Act, DeliveryMethod, Policy, Verification};
+
+use crate::cmd::chain::prelude::*;
+use crate::cmd::equity::units::trimmed;
+use crate::cmd::loyalty::merchant::{Acting, MerchantOf, parse_percent, parse_point, point};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum PolicyCommand {
+    /// Show a shop's delivery methods, locations and conditions, proven.
+    #[command(after_help = "wmall mall policy show TEA")]
+    Show {
+        /// Symbol of the merchant's points, or its address.
+        merchant: MerchantOf,
+    },
+    /// Add a delivery method, or replace all terms of the one with this name.
+    #[command(after_help = "wmall mall policy delivery Post --fee 3.50 --free-from 50 --key shop.key")]
+    Delivery {
+        /// The name that buyers choose.
+        name: String,
+        /// POINT per order.
+        #[arg(long, value_name = "AMOUNT", value_parser = parse_point, default_value = "0")]
+        fee: u64,
+        /// The price of the goods, after any coupon, from which there is no fee.
+        #[arg(long, value_name = "AMOUNT", value_parser = parse_point)]
+        free_from: Option<u64>,
+        /// The buyer collects the goods.
+        #[arg(long)]
+        pickup: bool,
+        /// The location whose stock it uses. [default: the main stock]
+        #[arg(long, default_value = "", hide_default_value = true)]
+        location: String,
+        /// Use it for orders that name no method. Otherwise the oldest method is the default.
+        #[arg(long)]
+        default: bool,
+        /// Remove the method.
+        #[arg(long, conflicts_with_all = ["fee", "free_from", "pickup", "location", "default"])]
+        remove: bool,
+        #[command(flatten)]
+        acting: Acting,
+    },
+    /// Add a place that holds stock.
+    #[command(after_help = "wmall mall policy location Soho --key shop.key")]
+    Location {
+        /// Its name.
+        name: String,
+        /// Remove it. Any stock there can still be moved or written off.
+        #[arg(long)]
+        remove: bool,
+        #[command(flatten)]
+        acting: Acting,
+    },
+    /// Sell only to buyers with a credential.
+    #[command(after_help = "wmall mall policy verify buyers --key shop.key")]
+    Verify {
+        /// The merchant's purpose, from `wmall credential open`. It names the issuer and the attributes.
+        #[arg(required_unless_present = "off")]
+        purpose: Option<String>,
+        /// Buyers enrol any account under a pseudonym, on the command line. Otherwise the certified account itself buys.
+        #[arg(long)]
+        anonymous: bool,
+        /// Sell to anyone again.
+        #[arg(long, conflicts_with_all = ["purpose", "anonymous"])]
+        off: bool,
+        #[command(flatten)]
+        acting: Acting,
+    },
+    /// Pass a part of each commission on to the account that invited the referrer.
+    #[command(after_help = "wmall mall policy second-level 20 --key shop.key")]
+    SecondLevel {
+        /// Percent of the commission, from 0 to 50.
+        #[arg(value_parser = parse_percent)]
+        percent: u16,
+        #[command(flatten)]
+        acting: Acting,
+    },
+}
+
+pub(super) fn place(location: &str) -> String {
+    if location.is_empty() { "(main)".into() } else { printable(location) }
+}
+
+async fn show(context: &Context, chain: &ChainClient, merchant: &MerchantOf) -> Outcome {
+    let policy = chain.shop_policy(&merchant.account(chain).await?).await?;
+    let mut buyers = "anyone".to_string();
+    if let Some(Verification { purpose, is_anonymous }) = &policy.verification {
+        let terms = chain.purpose(purpose).await?.terms;
+        let how = if *is_anonymous { "enrolled in" } else { "that meet" };
+        let [issuer, owner] = [terms.issuer, purpose.owner].map(|account| account.address());
+        buyers = format!(
+            "holders certified by {issuer}, {how} the purpose {:?} of {owner}; nobody after {}",
+            purpose.name,
+            time(terms.until_ms)
+        );
+    }
+    context.format.print(&policy, |Policy { methods, locations, second_level_bps, .. }| {
+        let head = fields([
+            ("buyers", buyers),
+            (
+                "locations",
+                Vec::from_iter([&String::new()].into_iter().chain(locations).map(|name| place(name)))
+                    .join(", "),
+            ),
+            ("second level", format!("{}% of a commission", trimmed((*second_level_bps).into(), 2))),
+        ]);
+        let row = |one: &DeliveryMethod| {
+            let kind = if one.is_pickup { "pickup" } else { "shipping" };
+            vec![
+                printable(&one.name),
+                kind.into(),
+                point(one.fee),
+                one.free_from.map(point).unwrap_or_default(),
+                place(&one.location),
+            ]
+        };
+        format!(
+            "{head}\n{}",
+            table(&["method", "kind", "fee", "free from", "location"], methods.iter().map(row))
+        )
+    })
+}
+
+fn remove_from<T>(all: &mut Vec<T>, is_it: impl Fn(&T) -> bool) -> Outcome {
+    let missing = Failure::check("not_found", "the policy has nothing with this name")
+        .hint("see `wmall mall policy show`");
+    all.remove(all.iter().position(is_it).ok_or(missing)?);
+    Ok(())
+}
+
+pub(super) async fn run(context: &Context, chain: &ChainClient, command: PolicyCommand) -> Outcome {
+    use PolicyCommand::{Delivery, Location, SecondLevel, Show, Verify};
+    let acting = match &command {
+        Show { merchant } => return show(context, chain, merchant).await,
+        Delivery { acting, .. }
+        | Location { acting, .. }
+        | Verify { acting, .. }
+        | SecondLevel { acting, .. } => acting,
+    };
+    let merchant = acting.merchant(chain).await?;
+    let mut policy = chain.shop_policy(&merchant).await?;
+    match command {
+        Delivery { ref name, remove: true, .. } => {
+            remove_from(&mut policy.methods, |method| method.name == *name)?
+        }
+        Delivery { ref name, fee, free_from, pickup, ref location, default, .. } => {
+            policy.set_method(DeliveryMethod {
+                name: name.clone(),
+                is_pickup: pickup,
+                fee,
+                free_from,
+                location: location.clone(),
+            });
+            policy.methods.sort_by_key(|method| default && method.name != *name);
+        }
+        Location { ref name, remove: true, .. } => remove_from(&mut policy.locations, |known| known == name)?,
+        Location { ref name, .. } if !policy.locations.contains(name) => policy.locations.push(name.clone()),
+        Verify { ref purpose, anonymous, .. } => {
+            policy.verification = purpose.clone().map(|name| Verification {
+                purpose: PurposeId { owner: merchant, name },
+                is_anonymous: anonymous,
+            })
+        }
+        SecondLevel { percent, .. } => policy.second_level_bps = percent,
+        Show { .. } | Location { .. } => {}
+    }
+    execute(context, chain, Act::SetPolicy { merchant, policy }.body(), &acting.execute).await
+}

@@ -1,0 +1,128 @@
+//! `wmall mall sale` and `wmall mall coupon`.
+
+use wmall_chain_runtime::Part;
+use wmall_chain_runtime::mall::{Act, Coupon, Discount, IssuedCoupon, Markdown, Query, SalePrice};
+use wmall_till::{Moment, parse_discount};
+
+use crate::cmd::chain::prelude::*;
+use crate::cmd::loyalty::merchant::{Acting, MerchantOf, parse_point, point};
+
+#[derive(Debug, Args)]
+pub(crate) struct SaleArgs {
+    /// Up to 256 variants with their sale prices. With --end, only their SKUs.
+    #[arg(required = true, value_name = "SKU=PRICE")]
+    prices: Vec<String>,
+    /// The first day, or a time such as 2027-11-11T20:00+08:00. Without an offset it is in UTC. [default: now]
+    #[arg(long, value_name = "DAY")]
+    from: Option<Moment>,
+    /// The last day, or the time at which the sale ends.
+    #[arg(long, value_name = "DAY", required_unless_present = "end")]
+    to: Option<Moment>,
+    /// Return to the list prices now.
+    #[arg(long, conflicts_with_all = ["from", "to"])]
+    end: bool,
+    #[command(flatten)]
+    acting: Acting,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum CouponCommand {
+    /// Issue a coupon, or replace all terms of the one with this code. Its earlier uses still count.
+    #[command(
+        after_help = "wmall mall coupon set SPRING --discount 10% --to 2027-03-31 --per-buyer 1 --key shop.key"
+    )]
+    Set {
+        /// What buyers type. Its case does not matter.
+        code: String,
+        /// A percentage of the goods such as 10%, or an amount of POINT.
+        #[arg(long, value_parser = parse_discount)]
+        discount: Discount,
+        /// The lowest price of the goods.
+        #[arg(long, value_name = "AMOUNT", value_parser = parse_point, default_value = "0")]
+        min_total: u64,
+        /// The first day, or a time such as 2027-11-11T20:00+08:00. Without an offset it is in UTC. [default: now]
+        #[arg(long, value_name = "DAY")]
+        from: Option<Moment>,
+        /// The last day, or the time at which it expires.
+        #[arg(long, value_name = "DAY")]
+        to: Moment,
+        /// The most orders that can use it.
+        #[arg(long, value_name = "N")]
+        max_uses: Option<u32>,
+        /// The most orders of one buyer.
+        #[arg(long, value_name = "N")]
+        per_buyer: Option<u32>,
+        #[command(flatten)]
+        acting: Acting,
+    },
+    /// Make a coupon expire now. Open orders keep their discounts.
+    #[command(after_help = "wmall mall coupon end SPRING --key shop.key")]
+    End {
+        /// Its code.
+        code: String,
+        #[command(flatten)]
+        acting: Acting,
+    },
+    /// List a shop's coupons with their uses, as one validator reports them.
+    #[command(after_help = "wmall mall coupon ls TEA")]
+    Ls {
+        /// Symbol of the merchant's points, or its address.
+        merchant: MerchantOf,
+    },
+}
+
+pub(super) async fn sale(context: &Context, chain: &ChainClient, args: SaleArgs) -> Outcome {
+    let markdown = |text: String| {
+        let Some(until) = args.to else { return Ok(Markdown { sku: text, sale: None }) };
+        let (sku, price) = text.rsplit_once('=').ok_or("write a SKU and its price, such as MUG=9.90")?;
+        let from_ms = args.from.map_or(0, |from| from.start_ms);
+        Ok(Markdown {
+            sku: sku.trim().into(),
+            sale: Some(SalePrice { price: parse_point(price.trim())?, from_ms, until_ms: until.end_ms }),
+        })
+    };
+    let markdowns =
+        args.prices.into_iter().map(markdown).collect::<Result<_, String>>().map_err(Failure::usage)?;
+    let act = Act::SetSales { merchant: args.acting.merchant(chain).await?, markdowns };
+    execute(context, chain, act.body(), &args.acting.execute).await
+}
+
+fn row(IssuedCoupon { coupon, uses, .. }: &IssuedCoupon) -> Vec<String> {
+    let [max_uses, per_buyer] = [coupon.max_uses, coupon.per_buyer]
+        .map(|limit| limit.map(|limit| limit.to_string()).unwrap_or_default());
+    let from = if coupon.from_ms == 0 { String::new() } else { time(coupon.from_ms) };
+    let discount = Part::from(coupon.discount).to_string();
+    vec![
+        printable(&coupon.code),
+        discount,
+        point(coupon.min_total),
+        from,
+        time(coupon.until_ms),
+        uses.to_string(),
+        max_uses,
+        per_buyer,
+    ]
+}
+
+pub(super) async fn coupon(context: &Context, chain: &ChainClient, command: CouponCommand) -> Outcome {
+    let (act, acting) = match command {
+        CouponCommand::Set { code, discount, min_total, from, to: until, max_uses, per_buyer, acting } => {
+            let from_ms = from.map_or(0, |from| from.start_ms);
+            let coupon =
+                Coupon { code, discount, min_total, from_ms, until_ms: until.end_ms, max_uses, per_buyer };
+            (Act::SetCoupon { merchant: acting.merchant(chain).await?, coupon }, acting)
+        }
+        CouponCommand::End { code, acting } => {
+            (Act::EndCoupon { merchant: acting.merchant(chain).await?, code }, acting)
+        }
+        CouponCommand::Ls { merchant } => {
+            let merchant = merchant.account(chain).await?;
+            let fetch = async |last: Option<IssuedCoupon>| {
+                Ok(chain.mall(Query::Coupons { merchant, after: last.map(|last| last.coupon.code) }).await?)
+            };
+            let columns = &["code", "discount", "minimum", "from", "until", "uses", "max uses", "per buyer"];
+            return Listing::new(context.format, columns).after_last(fetch, row).await;
+        }
+    };
+    execute(context, chain, act.body(), &acting.execute).await
+}

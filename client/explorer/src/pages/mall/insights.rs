@@ -1,0 +1,171 @@
+//! The console's insights: segments, cohorts, the funnel, the forecast and the alerts.
+
+use wmall_data::{Insights, Recent};
+use wmall_ledger::AccountId;
+use wmall_pages::{Block, Cell, Document, show_time};
+use wmall_runtime::clock::now_ms;
+use wmall_till::Day;
+
+use super::frame::{console, shop_path};
+use crate::cells::{self, count, name_of, point, words};
+use crate::error::{Result, unavailable};
+use crate::http::Params;
+use crate::language::tr;
+use crate::names::grouped;
+use crate::pages::path::paged;
+use crate::site::Visit;
+
+fn blocks<T>(found: Recent<T>, show: impl FnOnce(T) -> Result<Vec<Block>>) -> Result<Vec<Block>> {
+    let notice =
+        found.cut_ms.map(|at_ms| Block::Notice(tr!("The activity before {} is left out.", show_time(at_ms))));
+    Ok(notice.into_iter().chain(show(found.result)?).collect())
+}
+
+fn percent(value: u64) -> Cell {
+    Cell::new(format!("{value}%"), value).class("number")
+}
+
+async fn segments(visit: &Visit<'_>, of: Insights<'_>, path: &str, query: &Params) -> Result<Vec<Block>> {
+    blocks(of.purchases().await?, |purchases| {
+        let mut scores = wmall_data::scores(&purchases, now_ms());
+        let totals = wmall_data::segments(&scores).into_iter().map(|one| {
+            let link = format!("{path}?segment={:?}", one.segment);
+            [
+                words(name_of(one.segment)).link(link),
+                count(one.customers),
+                count(one.orders),
+                point(one.spent),
+            ]
+        });
+        scores.retain(|one| ["", &format!("{:?}", one.segment)].contains(&query.text("segment")));
+        let (shown, links) = paged(scores.iter(), path, query)?;
+        let rows = shown.into_iter().map(|one| {
+            let link = format!("{}/customers?buyer={}", shop_path(&of.merchant), one.account.address());
+            [
+                visit.names.account_cell(&one.account).link(link),
+                words(name_of(one.segment)),
+                count(one.days),
+                count(one.orders),
+                point(one.spent),
+            ]
+        });
+        Ok(vec![
+            Block::text(
+                "Customers are grouped by how recently, how often and for how much they have ordered. Only closed orders count.",
+            ),
+            Block::table(
+                ("segments", "No order has closed yet."),
+                ["customer_segment", "customers", "orders", "spent"],
+                totals,
+            ),
+            Block::table(
+                ("customers", ""),
+                ["buyer", "customer_segment", "days_since_last_order", "orders", "spent"],
+                rows,
+            ),
+            links,
+        ])
+    })
+}
+
+async fn cohorts(of: Insights<'_>) -> Result<Vec<Block>> {
+    blocks(of.purchases().await?, |purchases| {
+        let rows = wmall_data::cohorts(&purchases, now_ms()).into_iter().map(|one| {
+            let mut cells = [Cell::text(&one.month), count(one.active[0])]
+                .into_iter()
+                .chain(one.retention().map(percent));
+            std::array::from_fn(|_| cells.next().unwrap_or_else(cells::none))
+        });
+        let columns =
+            ["first_month", "customers", "1", "2", "3", "4", "5", "6", "7", "8", "9", "10", "11", "12"];
+        Ok(vec![
+            Block::text("The share of each month's new customers that ordered again that many months later."),
+            Block::table(("cohorts", "No order has closed yet."), columns, rows),
+        ])
+    })
+}
+
+async fn funnel(of: Insights<'_>) -> Result<Vec<Block>> {
+    blocks(of.funnel(30).await?, |funnel| {
+        let rows = funnel
+            .rows()
+            .map(|(state, orders, share)| [words(name_of(state)), count(orders), percent(share)]);
+        Ok(vec![
+            Block::text("The orders of the last 30 days that have reached each state."),
+            Block::table(("funnel", ""), ["state", "orders", "share"], rows),
+        ])
+    })
+}
+
+async fn forecast(visit: &Visit<'_>, of: Insights<'_>) -> Result<Vec<Block>> {
+    let Some(program) = visit.names.programs.get(&of.merchant) else {
+        return Ok(vec![Block::text("The merchant has no points.")]);
+    };
+    blocks(of.forecast().await?, |found| {
+        let rows = found
+            .days
+            .iter()
+            .map(|day| [Cell::text(Day::of(day.day_ms)), visit.names.amount_cell(program.asset, day.units)]);
+        let [own, naive] = [found.error_percent, found.naive_error_percent]
+            .map(|error| error.map_or_else(cells::none, percent));
+        Ok(vec![
+            Block::text("Each day is the mean of the same weekday in the last four weeks."),
+            Block::table(
+                ("forecast", "A forecast needs seven whole days of history."),
+                ["day", "expected_redemptions"],
+                rows,
+            ),
+            Block::Facts(vec![
+                ("tested_days", count(found.tested_days)),
+                ("error_on_those_days", own),
+                ("error_of_repeating_last_week", naive),
+            ]),
+        ])
+    })
+}
+
+async fn alerts(visit: &Visit<'_>, of: Insights<'_>, path: &str, query: &Params) -> Result<Vec<Block>> {
+    let decimals = visit.names.programs.get(&of.merchant).map_or(0, |program| program.decimals);
+    blocks(of.alerts().await?, |all| {
+        let (shown, links) = paged(all.iter(), path, query)?;
+        let rows = shown.into_iter().map(|alert| {
+            let [value, usual] = [alert.value, alert.usual].map(|units| {
+                Cell::new(grouped(units, alert.kind.decimals(decimals)), units.to_string()).class("number")
+            });
+            [
+                Cell::text(Day::of(alert.day_ms)),
+                words(name_of(alert.kind)),
+                visit.names.account_cell(&alert.account),
+                value,
+                usual,
+            ]
+        });
+        Ok(vec![
+            Block::table(
+                ("alerts", "Nothing was unusual in the last seven days."),
+                ["day", "alert", "account", "observed", "usual"],
+                rows,
+            ),
+            links,
+        ])
+    })
+}
+
+pub(super) async fn page(visit: &Visit<'_>, merchant: AccountId, query: &Params) -> Result<Document> {
+    let page = console(visit, &merchant, "Insights")?;
+    // These pages can take many seconds, and must leave room for the others.
+    static PLACES: tokio::sync::Semaphore = tokio::sync::Semaphore::const_new(4);
+    let _place = PLACES.try_acquire().map_err(|_| unavailable("busy", "too many calls are in progress"))?;
+    let path = format!("{}/insights", shop_path(&merchant));
+    let of = Insights { chain: &visit.site.chain, merchant };
+    let views = ["customer_segments", "cohorts", "order_funnel", "forecast", "alerts"]
+        .map(|view| (view, format!("{path}?view={view}")));
+    let (title, blocks) = match query.text("view") {
+        "cohorts" => ("Cohorts", cohorts(of).await?),
+        "order_funnel" => ("Order funnel", funnel(of).await?),
+        "forecast" => ("Forecast", forecast(visit, of).await?),
+        "alerts" => ("Alerts", alerts(visit, of, &path, query).await?),
+        _ => ("Customer segments", segments(visit, of, &path, query).await?),
+    };
+    Ok(page.section("", [Block::Links(views.into())]).section(title, blocks))
+}
