@@ -164,7 +164,7 @@ bench: tools $(PEERS) $(if $(filter contracts,$(BENCH)),sdk-tools) ## Run benchm
 	  $(CARGO) run --release -p wmall-benches $(if $(filter peers batches gateway ranges state wan,$(BENCH)),--features peers) -- $(BENCH)
 
 bench-chain: ## Run all ledger and archive benchmarks at all sizes (about 40 minutes, 11 GiB of memory)
-	for name in ledger transfers allowances due contracts points equity mall privacy explorer opaque state archive recovery snapshots; do $(MAKE) bench BENCH=$$name; done
+	for name in ledger transfers allowances due contracts points equity mall export privacy explorer opaque state archive recovery snapshots; do $(MAKE) bench BENCH=$$name; done
 	for name in state snapshots; do WMALL_LEAVES=10000000 $(MAKE) bench BENCH=$$name; done
 	WMALL_VALIDATORS=7 WMALL_TRANSACTIONS=20000 $(MAKE) bench BENCH=ledger
 	WMALL_VALIDATORS=21 WMALL_TRANSACTIONS=4000 $(MAKE) bench BENCH=ledger

@@ -17,6 +17,7 @@ mod equity;
 mod escrow;
 mod execution;
 mod explorer;
+mod export;
 mod files;
 mod flood;
 mod grants;
@@ -171,6 +172,9 @@ fn main() -> Result<()> {
     if which.is("contracts") {
         runtime.block_on(contracts::run(folder.path(), Path::new(&binary), &mut report))?;
     }
+    if which.is("export") {
+        runtime.block_on(export::run(folder.path(), Path::new(&binary), &mut report))?;
+    }
     if which.is("due") {
         runtime.block_on(business::due(folder.path(), Path::new(&binary), &mut report))?;
     }
@@ -194,6 +198,7 @@ fn main() -> Result<()> {
         "planner",
         "allowances",
         "due",
+        "export",
         "contracts",
         "consensus",
         "equity",

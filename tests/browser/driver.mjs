@@ -32,7 +32,7 @@ export class User {
     user.page.setDefaultTimeout(90_000);
     // Chromium logs the status of an error page, which the tests request on purpose.
     const isExpected = (message) => message.location().url === user.page.url() && /status of 4/.test(message.text());
-    user.page.on("console", (message) => message.type() === "error" && !isExpected(message) && problems.push(message.text()));
+    user.page.on("console", (message) => message.type() === "error" && !isExpected(message) && problems.push(`${message.text()} ${message.location().url}`));
     user.page.on("pageerror", (error) => problems.push(String(error)));
     user.page.on("request", (request) => request.url().startsWith(user.origin) || problems.push(request.url()));
     await user.page.goto(url);

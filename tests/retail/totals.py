@@ -8,44 +8,62 @@ import gzip
 import json
 import sys
 from collections import Counter, defaultdict
+from fractions import Fraction
 
-NOT_GOODS = {"POST", "DOT", "C2", "M", "m", "D", "S", "B", "BANK CHARGES", "AMAZONFEE", "CRUK"}
+POSTAGE = {"POST", "DOT", "C2"}
+OTHER = {"M", "m", "S", "B", "BANK CHARGES", "AMAZONFEE", "CRUK"}
 
-rows, paid, refunded, referred = Counter(), Counter(), Counter(), set()
-# For each customer, product and price: the units left of each invoice, in order of time.
-bought = defaultdict(dict)
+rows = Counter()
+# For each customer: its invoices in order of time, each with its sums and the units left of each product and price.
+invoices = defaultdict(lambda: defaultdict(Counter))
+
+
+def latest(customer, fits):
+    return next(filter(fits, reversed(invoices[customer].values())), None) if customer else None
+
+
+def book(customer, invoice, code, quantity, price):
+    """Adds a row to its order, and returns how it was treated."""
+    value = abs(quantity) * price
+    if code in OTHER:
+        return "other"
+    if price <= 0:
+        return "no price"
+    if quantity > 0:
+        kind = "postage" if code in POSTAGE else "goods"
+        invoices[customer][invoice].update({kind: value, (code, price): quantity})
+        return kind
+    if code in POSTAGE:
+        if sale := latest(customer, lambda sale: sale["postage"] >= value):
+            sale["postage"] -= value
+            return "postage credited"
+    elif code == "D":
+        if sale := latest(customer, lambda sale: sale["goods"] - sale["discount"] > value):
+            sale["discount"] += value
+            return "discount"
+    elif sale := latest(customer, lambda sale: sale[code, price] >= -quantity):
+        sale.update({"returned": value, (code, price): quantity})
+        return "returned"
+    return "no order to credit"
+
+
 with gzip.open(sys.argv[1], "rt", newline="") as file:
-    for row in csv.DictReader(file):
-        if row["time"] >= sys.argv[2]:
-            continue
-        invoice, customer = row["invoice"], row["customer"]
-        quantity, price = int(row["quantity"]), 10 * int(row["unit_price_milli_gbp"])
-        left = bought[customer, row["stock_code"], price]
-        if row["stock_code"] in NOT_GOODS:
-            rows["not goods"] += 1
-        elif price <= 0:
-            rows["no price"] += 1
-        elif quantity > 0:
-            rows["ordered"] += 1
-            paid[invoice] += quantity * price
-            left[invoice] = left.get(invoice, 0) + quantity
-            if customer.endswith("0"):
-                referred.add(invoice)
-        elif customer and (sale := next((sale for sale in reversed(left) if left[sale] >= -quantity), None)):
-            rows["returned"] += 1
-            left[sale] += quantity
-            refunded[sale] -= quantity * price
-        else:
-            rows["no sale to return"] += 1
+    for invoice, time, customer, code, quantity, price in list(csv.reader(file))[1:]:
+        if time < sys.argv[2]:
+            rows[book(customer, invoice, code, int(quantity), 10 * int(price))] += 1
 
-kept = {invoice: total - refunded[invoice] for invoice, total in paid.items()}
-fee, commissions = sum(units // 50 for units in kept.values()), sum(kept[invoice] // 20 for invoice in referred)
-lines = {
-    "sales": paid.total(),
-    "returns": refunded.total(),
-    "mall_fee": fee,
-    "commissions": commissions,
-    "proceeds": sum(kept.values()) - fee - commissions,
-}
-points = sum(units // 10_000 for units in kept.values())
-print(json.dumps({"rows": rows, "orders": len(paid), "points": points, "lines": lines}))
+lines = Counter()
+totals = Counter()
+for customer, own in invoices.items():
+    for sale in own.values():
+        paid = sale["goods"] - sale["discount"] + sale["postage"]
+        share = Fraction(sale["returned"], sale["goods"] or 1)
+        kept = 0 if share == 1 else paid - int(share * (sale["goods"] - sale["discount"]))
+        # Postage alone is sold as a service. A delivery fee earns neither points nor a commission.
+        earning = max(kept - sale["postage"], 0) if sale["goods"] else kept
+        commission = earning // 20 if customer.endswith("0") else 0
+        fee = kept // 50
+        lines.update(sales=paid, returns=paid - kept, mall_fee=fee, commissions=commission)
+        lines.update(proceeds=kept - fee - commission)
+        totals.update(orders=int(paid > 0), points=earning // 10_000, restocked=sale["returned"])
+print(json.dumps({"rows": rows, "lines": lines, **totals}))

@@ -4,11 +4,13 @@
 pub(crate) mod assets;
 mod association;
 mod channels;
+mod commerce;
 mod contracts;
 mod equity;
 mod evm;
 mod explorer;
 mod full_disk;
+mod insights;
 mod load;
 mod mall;
 mod payments;

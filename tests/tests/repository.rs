@@ -139,6 +139,8 @@ const EDGES: &[(&str, &[&str])] = &[
             "wmall-rbft",
             "wmall-runtime",
             "wmall-till",
+            "wmall-mail",
+            "wmall-data",
         ],
     ),
     (
@@ -162,6 +164,29 @@ const EDGES: &[(&str, &[&str])] = &[
             "wmall-client",
             "wmall-ledger",
             "wmall-runtime",
+        ],
+    ),
+    (
+        "wmall-mail",
+        &[
+            "wmall-base",
+            "wmall-chain-api",
+            "wmall-chain-runtime",
+            "wmall-client",
+            "wmall-ledger",
+            "wmall-proto",
+            "wmall-rbft",
+        ],
+    ),
+    (
+        "wmall-data",
+        &[
+            "wmall-base",
+            "wmall-chain-api",
+            "wmall-chain-runtime",
+            "wmall-client",
+            "wmall-ledger",
+            "wmall-proto",
         ],
     ),
     ("wmall-devnet", &["*"]),

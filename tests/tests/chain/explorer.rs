@@ -264,6 +264,12 @@ fn customers_and_cashiers_use_their_phones_in_both_languages() {
     in_browser(&up_with_merchants(&["2", "--explorer", "--production"]), "phones");
 }
 
+#[test]
+#[ignore = "test-all: needs Chromium"]
+fn a_console_and_a_phone_use_promotions_and_messages() {
+    in_browser(&super::commerce::Scene::new().cluster, "commerce");
+}
+
 fn in_browser(cluster: &Cluster, script: &str) {
     let output = std::process::Command::new("node")
         .arg(wmall_tests::repository().join(format!("tests/browser/{script}.mjs")))

@@ -5,7 +5,9 @@ use std::process::Command;
 
 use futures_util::{StreamExt, stream};
 use serde_json::json;
-use wmall_chain_runtime::mall::{Act, Event, Purchase, Step, Units};
+use wmall_chain_runtime::mall::{
+    Act, Choices, Coupon, DeliveryMethod, Discount, Event, MAX_METHODS, Policy, Purchase, Step, Units,
+};
 use wmall_chain_runtime::settlement::Statement;
 use wmall_chain_runtime::{assets, explain};
 use wmall_ledger::{AccountId, Body, Receipt, Unsigned};
@@ -14,21 +16,30 @@ use super::assets::{User, decide};
 use super::points::{up_with_merchants, words};
 use super::*;
 
-const NOT_GOODS: [&str; 11] =
-    ["POST", "DOT", "C2", "M", "m", "D", "S", "B", "BANK CHARGES", "AMAZONFEE", "CRUK"];
+const POSTAGE: [&str; 3] = ["POST", "DOT", "C2"];
+const SKIPPED: [&str; 7] = ["M", "m", "S", "B", "BANK CHARGES", "AMAZONFEE", "CRUK"];
+/// The service that an invoice with only postage orders.
+const SERVICE: &str = "POST@1";
 const CONCURRENT: usize = 48;
 
 /// An invoice, with the units that later cancellations return.
+#[derive(Default)]
 struct Sale {
     invoice: String,
     /// The customer's number, or for a guest the invoice's.
     buyer: String,
     lines: Vec<Units>,
-    total: u64,
+    goods: u64,
+    postage: u64,
+    discount: u64,
     returns: Vec<Units>,
 }
 
 impl Sale {
+    fn total(&self) -> u64 {
+        self.goods - self.discount + self.postage
+    }
+
     fn left(&self, sku: &str) -> u32 {
         let sum =
             |all: &[Units]| all.iter().filter(|line| line.sku == sku).map(|line| line.quantity).sum::<u32>();
@@ -43,7 +54,7 @@ impl Sale {
 /// Whether the shop takes a step, and the step for each sale.
 type Phase<'a> = (bool, &'a dyn Fn(&Sale) -> Option<Step>);
 
-fn output_of(command: &mut Command) -> String {
+pub(super) fn output_of(command: &mut Command) -> String {
     let output = command.output().unwrap();
     assert!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).unwrap()
@@ -57,32 +68,46 @@ fn read_sales(lines: &Path, until: &str) -> Vec<Sale> {
             panic!("{row}")
         };
         let (quantity, price): (i64, i64) = (quantity.parse().unwrap(), price.parse().unwrap());
-        if time >= until || NOT_GOODS.contains(&code) || price <= 0 {
+        if time >= until || SKIPPED.contains(&code) || price <= 0 {
             continue;
         }
         let units = Units { sku: format!("{code}@{price}"), quantity: quantity.unsigned_abs() as u32 };
         let buyer = if customer.is_empty() { format!("guest {invoice}.") } else { customer.into() };
         let own = of_buyer.entry(buyer.clone()).or_default();
+        let value = 10 * (quantity * price).unsigned_abs();
+        let is_postage = POSTAGE.contains(&code);
         if quantity < 0 {
-            if let Some(at) = own.iter().rfind(|at| sales[**at].left(&units.sku) >= units.quantity) {
-                sales[*at].returns.push(units);
+            let fits = |sale: &Sale| match code {
+                _ if is_postage => sale.postage >= value,
+                "D" => sale.discount + value < sale.goods,
+                _ => sale.left(&units.sku) >= units.quantity,
+            };
+            match own.iter().rfind(|at| fits(&sales[**at])) {
+                Some(at) if is_postage => sales[*at].postage -= value,
+                Some(at) if code == "D" => sales[*at].discount += value,
+                Some(at) => sales[*at].returns.push(units),
+                None => {}
             }
             continue;
         }
         let at = own.iter().copied().find(|at| sales[*at].invoice == invoice).unwrap_or_else(|| {
             own.push(sales.len());
-            sales.push(Sale {
-                invoice: invoice.into(),
-                buyer,
-                lines: Vec::new(),
-                total: 0,
-                returns: Vec::new(),
-            });
+            sales.push(Sale { invoice: invoice.into(), buyer, ..Sale::default() });
             sales.len() - 1
         });
-        sales[at].total += 10 * (quantity * price) as u64;
-        sales[at].lines.push(units);
+        if is_postage {
+            sales[at].postage += value;
+        } else {
+            sales[at].goods += value;
+            sales[at].lines.push(units);
+        }
     }
+    sales.retain(|sale| sale.total() > 0);
+    for sale in sales.iter_mut().filter(|sale| sale.lines.is_empty()) {
+        sale.goods = std::mem::take(&mut sale.postage);
+        sale.lines.push(Units { sku: SERVICE.into(), quantity: (sale.goods / 10) as u32 });
+    }
+    sales.sort_by_key(|sale| sale.postage);
     sales
 }
 
@@ -138,25 +163,55 @@ async fn replay(cluster: &Cluster, sales: &[Sale], [shop, gateway]: [KeyFile; 2]
     let mut sender = Sender { chain: client(cluster), nonces: BTreeMap::new() };
     let asset = sender.chain.asset_by_symbol("POINT").await.unwrap().id;
     let funds = sales.chunks(256).map(|some| {
-        let outputs = some.iter().map(|sale| (sale.key().account(), sale.total)).collect();
+        let outputs = some.iter().map(|sale| (sale.key().account(), sale.total())).collect();
         (gateway.clone(), assets::Act::Transfer { asset, outputs }.body())
     });
     sender.send(funds).await;
-    let orders = sales.iter().map(|sale| {
+    let merchant = shop.account();
+    let coupons = sales.iter().filter(|sale| sale.discount > 0).map(|sale| {
+        let coupon = Coupon {
+            code: sale.invoice.clone(),
+            discount: Discount::Amount(sale.discount),
+            min_total: 0,
+            from_ms: 0,
+            until_ms: u64::MAX,
+            max_uses: Some(1),
+            per_buyer: None,
+        };
+        Act::SetCoupon { merchant, coupon }
+    });
+    let service = Act::SetServices { merchant, skus: vec![SERVICE.into()], is_service: true };
+    sender.send(coupons.chain([service]).map(|act| (shop.clone(), act.body()))).await;
+    let place = |sale: &Sale| {
         let purchase = Purchase {
             merchant: shop.account(),
             lines: sale.lines.clone(),
-            max_total: sale.total,
+            max_total: sale.total(),
             min_return_days: 7,
             convert: Vec::new(),
             address: None,
             referrer: sale.buyer.ends_with('0').then(|| gateway.account()),
             reference: sale.invoice.clone(),
         };
-        (sale.key(), Act::Place(purchase.into()).body())
-    });
-    let numbers =
-        Vec::from_iter(sender.send(orders).await.iter().map(|receipt| Event::order_in(receipt).unwrap().0));
+        let coupon = if sale.discount > 0 { sale.invoice.clone() } else { String::new() };
+        let choices = Choices { method: sale.postage.to_string(), coupon };
+        (sale.key(), Act::Checkout { purchase: purchase.into(), choices }.body())
+    };
+    // Each amount of postage is a delivery method, and a shop has only a few at a time.
+    let mut numbers = Vec::new();
+    for groups in
+        Vec::from_iter(sales.chunk_by(|one, other| one.postage == other.postage)).chunks(MAX_METHODS)
+    {
+        let methods = groups.iter().map(|group| group[0].postage).map(|fee| DeliveryMethod {
+            name: fee.to_string(),
+            fee,
+            ..Default::default()
+        });
+        let policy = Policy { methods: methods.collect(), ..Policy::default() };
+        sender.send([(shop.clone(), Act::SetPolicy { merchant, policy }.body())].into_iter()).await;
+        let receipts = sender.send(groups.iter().copied().flatten().map(place)).await;
+        numbers.extend(receipts.iter().map(|receipt| Event::order_in(receipt).unwrap().0));
+    }
     let is_returned = |sale: &Sale| !sale.returns.is_empty();
     let is_kept = |sale: &Sale| sale.lines.iter().any(|line| sale.left(&line.sku) > 0);
     let phases: [Phase<'_>; 6] = [
@@ -237,5 +292,13 @@ async fn a_real_shop_is_replayed_and_its_statements_match() {
     assert_eq!(json!(chain.asset_by_symbol("TEA").await.unwrap().asset.supply), expected["points"]);
     let variants = chain.catalogue(shop.id()).await.unwrap().into_iter().flat_map(|offer| offer.variants);
     let in_stock: u64 = variants.map(|variant| variant.available * variant.price).sum();
-    assert_eq!(json!(in_stock), expected["lines"]["returns"], "only returned goods are left");
+    assert_eq!(json!(in_stock), expected["restocked"], "only returned goods are left");
+    let tables = cluster.path("tables");
+    cluster.run(&["data", "export", "--shop", "TEA", "--dir", &tables]);
+    let sum = format!(
+        "SELECT (SELECT sum(paid) FROM '{tables}/order_lines/*.jsonl') + sum(delivery_fee) FROM '{tables}/orders/*.jsonl'"
+    );
+    assert_eq!(super::insights::duckdb(&sum).trim(), expected["lines"]["sales"].to_string());
+    let offers = cluster.json(&words("mall search 85123A"));
+    assert!(cluster.json(&["data", "together", &offers[0]["product"]["id"].to_string()])[0].is_object());
 }

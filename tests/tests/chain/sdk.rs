@@ -155,3 +155,24 @@ cp source/client/*/examples/till.* .
 tsc --strict --skipLibCheck --module nodenext --typeRoots js/node_modules/@types till.ts
 node customer.mjs python till.py && node customer.mjs node till.js"#));
 }
+
+#[test]
+#[ignore = "test-all: needs Python and Node.js"]
+fn a_shop_and_its_buyer_use_both_packages_and_duckdb() {
+    let scene = super::commerce::Scene::new();
+    let cluster = &scene.cluster;
+    let mut script =
+        format!("export WMALL_MAILBOX={} WMALL_CA={}", scene.url, cluster.path("net/rpc/rpc.pem"));
+    for (name, user) in [("SHOP", &scene.shop), ("BUYER", &scene.alice)] {
+        let token = cluster.signer_config(&["--key", &user.key]).replace("client.toml", "rpc.token");
+        script += &format!(" {name}_KEY={} {name}_TOKEN=$(cat {token})", user.key);
+    }
+    Installed::new(cluster).shell(&(script + "; python commerce.py; node commerce.mjs"));
+    assert_eq!(scene.texts(&scene.shop, "--order 1"), serde_json::json!(["from JS 好", "from Python 好"]));
+    scene.gets(&scene.shop, &format!("data export --shop TEA --dir {}", cluster.path("tables")));
+    let guide = include_str!("../../../docs/guides/data.md")
+        .replace("'tables/", &format!("'{}/", cluster.path("tables")));
+    for query in guide.split("```sql").skip(1).map(|rest| rest.split("```").next().unwrap()) {
+        assert!(!super::insights::duckdb(query).is_empty(), "{query}");
+    }
+}

@@ -1,0 +1,75 @@
+//! `wmall data export` on ten times the events, as a whole process against four validators.
+
+use std::path::Path;
+use std::time::Instant;
+
+use anyhow::{Context, Result, ensure};
+use wmall_chain_runtime::assets;
+
+use crate::business::{Net, POINT};
+use crate::report::Report;
+use crate::{median, memory};
+
+/// Transfers of each of the 1,600 accounts before the first export.
+const ROUNDS: usize = 15;
+
+/// Returns the rows of movements, the median seconds and the peak MiB of three new exports.
+fn measure(net: &Net, binary: &Path, scope: &str) -> Result<[f64; 3]> {
+    let config = format!("--config={}", net.devnet.layout().client().display());
+    let mut seconds = Vec::new();
+    let mut peak = 0;
+    let mut rows = 0.0;
+    for _ in 0..3 {
+        let directory = tempfile::tempdir_in(net.devnet.layout().root())?;
+        let to = format!("--dir={}", directory.path().display());
+        let started = Instant::now();
+        let (bytes, output) =
+            memory::watched(binary, &[&config, "-o", "json", "data", "export", scope, &to])?;
+        seconds.push(started.elapsed().as_secs_f64());
+        peak = bytes.max(peak);
+        rows = serde_json::from_str::<serde_json::Value>(&output)?["rows"]["movements"]
+            .as_f64()
+            .context("no rows")?;
+    }
+    Ok([rows, median(seconds), peak as f64 / f64::from(1 << 20)])
+}
+
+pub(crate) async fn run(directory: &Path, binary: &Path, report: &mut Report) -> Result<()> {
+    const SCOPES: [&str; 2] = ["--shop=TEA", "--all"];
+    let mut net = Net::up(directory, binary, wmall_ledger::NEWEST_PROTOCOL).await?;
+    let shop = net.key("merchant-1")?.account();
+    let pay = assets::Act::Transfer { asset: POINT, outputs: vec![(shop, 1)] }.body();
+    let mut sizes = Vec::new();
+    // Funding the accounts has made as many movements as one round.
+    for rounds in [&[ROUNDS][..], &[ROUNDS + 1; 9]] {
+        for count in rounds {
+            net.send(*count, |_, _| pay.clone()).await?;
+        }
+        net.as_shop(pay.clone()).await?;
+        tokio::time::sleep(std::time::Duration::from_secs(10)).await;
+        sizes.push(SCOPES.iter().map(|scope| measure(&net, binary, scope)).collect::<Result<Vec<_>>>()?);
+    }
+    for (scope, (small, large)) in SCOPES.iter().zip(sizes[0].iter().zip(&sizes[1])) {
+        ensure!(large[0] / small[0] > 9.9, "the exports have {} and {} movements", small[0], large[0]);
+        for [rows, seconds, peak] in [small, large] {
+            report.plain(
+                &format!("export {scope}, {rows} events"),
+                &format!("{seconds:.2} s"),
+                &format!("{peak:.0} MiB"),
+            );
+        }
+        report.at_most(
+            &format!("export {scope}: time for ten times the events"),
+            large[1] / small[1],
+            12.0,
+            "x",
+        );
+        report.at_most(
+            &format!("export {scope}: memory for ten times the events"),
+            large[2] / small[2],
+            2.0,
+            "x",
+        );
+    }
+    Ok(net.devnet.down()?)
+}

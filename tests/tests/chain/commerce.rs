@@ -1,0 +1,304 @@
+//! Promotions, rewards, messages and exports through the CLI, with production settings and least-privileged tokens.
+
+use std::collections::BTreeSet;
+
+use serde_json::json;
+use wmall_mail::{Mailbox, Thread};
+use wmall_tests::browser::Browser;
+
+use super::assets::{User, assert_says, enact};
+use super::explorer::signed_in;
+use super::points::{up_in_production, words};
+use super::*;
+
+const MARK: &str = "canary-金丝雀";
+
+pub(super) struct Scene {
+    pub(super) cluster: Cluster,
+    pub(super) url: String,
+    pub(super) shop: User,
+    pub(super) alice: User,
+    bob: User,
+}
+
+impl Scene {
+    /// A shop sells mugs at 12 POINT, and Alice has 100.
+    pub(super) fn new() -> Self {
+        let cluster = up_in_production(&["1", "--explorer", "--equity"]);
+        let url = std::fs::read_to_string(cluster.folder().join("explorer.url")).unwrap().trim().into();
+        let shop = User::of_devnet(&cluster, "merchant-1");
+        let this = Self {
+            url,
+            shop,
+            alice: User::new(&cluster, "alice"),
+            bob: User::sponsored(&cluster, "bob"),
+            cluster,
+        };
+        this.cluster.run(&words("bucket create addresses --undelete 0s"));
+        this.sends(&this.shop, "mall open --address-bucket addresses --referral 10");
+        let file = this.cluster.write("goods.csv", b"sku,name,price,stock\nMUG,Mug,12,50\nCLASS,Class,5,9\n");
+        this.cluster.run(&["mall", "import", &file, "--key", &this.shop.key]);
+        this.sends(&this.shop, &format!("chain transfer {} --asset POINT --amount 100", this.alice.address));
+        this
+    }
+
+    fn sends(&self, user: &User, command: &str) {
+        user.sends(&self.cluster, &words(command));
+    }
+
+    /// Runs a command with the user's token.
+    fn output(&self, user: &User, command: &str) -> std::process::Output {
+        let mut run = std::process::Command::new(wmall_tests::binary());
+        run.env("WMALL_CONFIG", self.cluster.signer_config(&["--key", &user.key]));
+        run.env("WMALL_KEY", &user.key)
+            .env("WMALL_MAILBOX", &self.url)
+            .args(words(command))
+            .args(["-o", "json"])
+            .output()
+            .unwrap()
+    }
+
+    #[track_caller]
+    pub(super) fn gets(&self, user: &User, command: &str) -> Value {
+        let output = self.output(user, command);
+        assert!(output.status.success(), "{command}: {}", String::from_utf8_lossy(&output.stderr));
+        serde_json::from_slice(&output.stdout).unwrap_or_default()
+    }
+
+    #[track_caller]
+    fn fails(&self, user: &User, command: &str, cause: &str) {
+        let output = self.output(user, command);
+        assert!(!output.status.success(), "{command}");
+        assert_says(&String::from_utf8_lossy(&output.stderr), cause);
+    }
+
+    pub(super) fn texts(&self, user: &User, options: &str) -> Value {
+        let all = self.gets(user, format!("message ls {options}").trim());
+        assert!(all.as_array().unwrap().iter().all(|letter| letter["is_verified"] == true));
+        all.as_array().unwrap().iter().map(|letter| letter["text"].clone()).collect()
+    }
+
+    /// Returns the rows of an exported table.
+    fn rows(&self, table: &str) -> Vec<Value> {
+        let files = BTreeSet::from_iter(
+            std::fs::read_dir(self.cluster.path(table)).unwrap().map(|entry| entry.unwrap().path()),
+        );
+        let text = String::from_iter(files.iter().map(|file| std::fs::read_to_string(file).unwrap()));
+        text.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+    }
+}
+
+fn check_exports(scene: &Scene) {
+    let Scene { cluster, shop, bob, .. } = scene;
+    let [tables, whole, all, of_bob] = ["tables", "whole", "all", "of-bob"].map(|name| cluster.path(name));
+    let export = |to: &str| format!("data export --shop TEA --dir {to}");
+    // A file in place of a table's directory stops the export in the middle of a part.
+    let obstacle = cluster.write("tables/orders", b"");
+    scene.fails(shop, &export(&tables), "cannot write");
+    std::fs::remove_file(obstacle).unwrap();
+    scene.sends(shop, "order accept 2");
+    scene.sends(shop, "order ship 2");
+    scene.sends(&scene.alice, "order close 2");
+    scene.gets(shop, &export(&tables));
+    scene.gets(shop, &export(&whole));
+    let signed =
+        |table| Vec::from_iter(scene.rows(table).into_iter().filter(|row| row["sender"] == shop.address));
+    assert_eq!(signed("tables/transactions"), signed("whole/transactions"));
+    assert_eq!(scene.rows("tables/order_lines"), scene.rows("whole/order_lines"));
+    assert_eq!(
+        Vec::from_iter(scene.rows("tables/orders").iter().map(|row| row["total"].clone())),
+        [300_000, 50_000]
+    );
+
+    scene.fails(bob, &export(&cluster.path("stolen")), "role");
+    scene.fails(shop, &format!("data export --all --dir {all}"), "role");
+    scene.fails(bob, &format!("data export --account {} --dir {tables}", bob.address), "not_empty");
+    scene.gets(bob, &format!("data export --account {} --dir {of_bob}", bob.address));
+    let seen = json!([scene.rows("of-bob/transactions"), scene.rows("of-bob/movements")]).to_string();
+    assert!(
+        seen.contains("18000") && !seen.contains(&scene.alice.address),
+        "a referrer sees only its commission"
+    );
+    cluster.run(&["data", "export", "--all", "--dir", &all]);
+    assert_eq!(
+        (scene.rows("all/orders"), signed("all/transactions")),
+        (scene.rows("whole/orders"), signed("whole/transactions"))
+    );
+    cluster.run(&words("bucket create lake"));
+    let added = [0; 2]
+        .map(|_| scene.gets(shop, "data export --shop TEA --bucket lake/tea")["rows"]["orders"].clone());
+    assert_eq!(added, [json!(2), Value::Null]);
+}
+
+#[test]
+fn a_promoted_order_pays_its_referrer_and_reaches_the_reports_and_exports() {
+    let scene = &Scene::new();
+    let Scene { cluster, shop, alice, bob, .. } = scene;
+    enact(cluster, &words("growth start --community 100 --marketing 100 --price 0.25"));
+    scene.sends(&User::operator(cluster), "growth fund marketing --amount 100");
+    for command in [
+        "mall policy location 门店",
+        "mall policy delivery Post --fee 3 --location 门店",
+        "mall inventory move MUG=4 --to 门店 --reference van-1",
+        "mall sale MUG=10 --to 2099-01-01+08:00",
+        "mall service CLASS",
+        "mall coupon set SPRING --discount 10% --to 2099-01-01 --per-buyer 1",
+    ] {
+        scene.sends(shop, command);
+    }
+    scene.gets(shop, &format!("data export --shop TEA --dir {}", cluster.path("tables")));
+    let invitation = scene.gets(bob, &format!("growth invite {}", bob.address));
+    scene.sends(alice, &format!("growth accept {}", invitation["link"].as_str().unwrap()));
+    scene.fails(alice, "order place TEA MUG --coupon WINTER", "invalid_coupon");
+    scene.fails(alice, "order place TEA MUG=5", "out_of_stock");
+    scene.sends(alice, "order place TEA MUG=3 --coupon spring");
+    scene.fails(alice, "order place TEA MUG --coupon SPRING", "coupon_used");
+    scene.sends(alice, "order place TEA CLASS");
+    for (user, step) in [
+        (shop, "accept 1"),
+        (shop, "ship 1"),
+        (alice, "receive 1"),
+        (alice, "return 1 MUG"),
+        (shop, "refund 1"),
+        (alice, "close 1"),
+    ] {
+        scene.sends(user, &format!("order {step}"));
+    }
+    let order = scene.gets(alice, "order show 1");
+    assert_eq!(
+        [&order["total"], &order["refunded"], &order["charges"]["delivery_fee"]],
+        ["300000", "90000", "30000"]
+    );
+    let rows = &scene.gets(shop, "mall sales TEA --by product")["rows"];
+    assert_eq!([&rows[0]["sales"], &rows[1]["sales"], &rows[1]["refunds"]], ["30000", "270000", "90000"]);
+    let earned = scene.gets(bob, &format!("growth account {}", bob.address));
+    assert_eq!(
+        earned["statements"][0]["lines"][0],
+        json!({ "heading": "commissions", "count": 1, "units": "18000" })
+    );
+    scene.sends(bob, "growth claim");
+    assert_eq!(scene.gets(shop, "mall inventory ls TEA MUG")[1]["stock"]["available"], 2);
+    assert_eq!(scene.gets(shop, "mall inventory records TEA")[0]["reference"], "van-1");
+    assert_eq!(scene.gets(bob, "mall rating --shop TEA")["conduct"]["closed"], 1);
+    assert_eq!(scene.gets(alice, &format!("order notices {}", alice.address))[0]["state"], "closed");
+    assert_eq!(scene.gets(shop, "data segments TEA")[0]["spent"], "210000");
+    assert_eq!(scene.gets(shop, "data funnel TEA")["placed"], 2);
+    scene.sends(shop, &format!("points award --to {} --points 7 --reference own", shop.address));
+    assert_eq!(scene.gets(shop, "data alerts TEA")[0]["kind"], "award_to_self");
+    scene.sends(shop, &format!("mall customer block {}", alice.address));
+    scene.fails(alice, "order place TEA MUG", "buyer_blocked");
+    let [of_shop, of_buyer] = [shop, alice].map(|user| signed_in(cluster, user));
+    for (command, page) in [
+        ("mall coupon ls", "selling"),
+        ("mall customer ls", "customers"),
+        ("mall inventory records", "inventory"),
+        ("data cohorts", "insights"),
+    ] {
+        assert!(scene.gets(shop, &format!("{command} TEA"))[0].is_object());
+        scene.fails(alice, &format!("{command} TEA"), "role");
+        let path = format!("/shops/{}/{page}", shop.address);
+        assert!(of_shop.json(&path).is_object());
+        assert_says(&of_buyer.request(&format!("GET {path}"), "").0, " 403 ");
+    }
+    check_exports(scene);
+}
+
+/// Sends more than the quota to one recipient at once, and then repeats what was stored.
+fn check_quota(scene: &Scene, arbiter: &User) {
+    let service = scene.url.parse().unwrap();
+    let key = KeyFile::load(scene.bob.key.as_ref()).unwrap();
+    tokio::runtime::Runtime::new().unwrap().block_on(async {
+        let chain = client(&scene.cluster);
+        let mailbox = Mailbox::new(&service, &chain, &key);
+        let mut stored = Vec::new();
+        for _ in 0..7 {
+            let send = async |_| {
+                let envelope = mailbox.seal(Thread::With(arbiter.id()), "hello").await.unwrap();
+                mailbox
+                    .send(&envelope)
+                    .await
+                    .map(|()| envelope)
+                    .map_err(|why| assert_eq!(why.code, "quota_exceeded"))
+                    .ok()
+            };
+            stored.extend(futures_util::future::join_all((0..8).map(send)).await.into_iter().flatten());
+        }
+        // The quota restarts at midnight.
+        assert!(
+            stored.len() == 50 || wmall_runtime::clock::now_ms() % 86_400_000 < 600_000,
+            "{}",
+            stored.len()
+        );
+        scene.cluster.devnet("kill", "explorer-1", &[]);
+        scene.cluster.devnet("start", "explorer-1", &[]);
+        mailbox.send(&stored[0]).await.unwrap();
+        assert_eq!(scene.texts(arbiter, "--limit 99").as_array().unwrap().len(), stored.len() + 2);
+    });
+}
+
+#[test]
+fn messages_reach_only_their_readers_and_no_server_stores_their_text() {
+    let scene = &Scene::new();
+    let Scene { cluster, shop, alice, bob, url } = scene;
+    let arbiter = &User::of_devnet(cluster, "arbiter");
+    let till = &User::new(cluster, "till");
+    let [to_alice, to_bob] = [alice, bob].map(|user| format!("message send --to {} {MARK}", user.address));
+    scene.fails(shop, &to_bob, "no_reader_key");
+    scene.sends(shop, "message register");
+    scene.fails(bob, "message send --to TEA hello", "not_registered");
+    [alice, bob, arbiter].into_iter().for_each(|user| scene.sends(user, "message register"));
+    scene.fails(shop, &to_bob, "not_accepted");
+    scene.gets(bob, "message follow TEA");
+    scene.gets(shop, &to_bob);
+    assert_eq!(
+        [scene.texts(bob, "--with TEA"), scene.gets(shop, "message followers")],
+        [json!([MARK]), json!([bob.id()])]
+    );
+    scene.gets(bob, "message block TEA");
+    scene.fails(shop, &to_bob, "not_accepted");
+
+    scene.sends(
+        alice,
+        &format!("order place TEA MUG --address {} --mailbox {url}", cluster.write("home", MARK.as_bytes())),
+    );
+    scene.gets(shop, &to_alice);
+    scene.gets(alice, &format!("message send --order 1 {MARK}"));
+    scene.sends(shop, &format!("member staff set {} --right till --daily-limit 9", till.address));
+    let secret = cluster.path("secret");
+    scene.gets(shop, &format!("mall secret -O {secret}"));
+    scene.gets(till, "message send --order 1 好的");
+    let thread = json!(["好的", MARK]);
+    assert_eq!(scene.texts(till, &format!("--merchant TEA --address-secret {secret}")), thread);
+    assert_eq!(scene.texts(alice, "--order 1"), thread);
+    scene.fails(till, &format!("message ls --merchant TEA --with {}", alice.address), "denied");
+    scene.fails(bob, "message ls --merchant TEA", "denied");
+    assert_eq!(scene.gets(till, &format!("order address 1 --address-secret {secret}"))["address"], MARK);
+
+    let disclose = format!("message disclose 1 --arbiter {}", arbiter.address);
+    scene.fails(alice, &disclose, "not_disputed");
+    for (user, step) in [(shop, "accept 1"), (shop, "ship 1"), (alice, "dispute 1 --reason late")] {
+        scene.sends(user, &format!("order {step}"));
+    }
+    assert_eq!(scene.texts(arbiter, "--order 1"), json!([]));
+    [alice, shop].into_iter().for_each(|party| drop(scene.gets(party, &disclose)));
+    assert_eq!(scene.texts(arbiter, "--order 1"), thread);
+    // The operator's token reads the order, so it is the service that rejects another buyer's key.
+    scene.fails(bob, &format!("order forget 1 --config {}", cluster.config()), "no order with this number");
+    assert_eq!(wmall_tests::canary::files_with(cluster, MARK), [""; 0]);
+    assert!(
+        !wmall_tests::canary::files_with(cluster, "sent_ms").is_empty(),
+        "the search covers the envelopes"
+    );
+    scene.gets(alice, "order forget 1");
+    scene.fails(shop, "order address 1", "deleted");
+    check_quota(scene, arbiter);
+
+    cluster.run(&words("bucket lifecycle set mailbox messages --prefix messages/ --older-than 1s --expire"));
+    cluster.wait_answer(&words("ls mailbox/messages/"), "the messages are deleted", LONG, |all| {
+        all[0].is_null()
+    });
+    assert_eq!(scene.gets(bob, "message contacts")["blocked"], json!([shop.id()]));
+    cluster.run(&words("bucket lifecycle rm mailbox messages"));
+    scene.fails(shop, &to_alice, "bad_config");
+    assert_says(&Browser::new(&cluster.folder()).request("GET /healthz/mail", "").0, "503");
+}
