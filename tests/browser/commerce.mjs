@@ -78,7 +78,7 @@ async function readInBothLanguages(shop) {
     assert.equal(await chinese.open(path), 200, path);
     const labels = await chinese.page.locator("h2, th, dt, nav a, button, label > span, small, .buttons a, .badge, .text").allTextContents();
     assert.deepEqual(labels.filter((text) => /[a-z]/.test(text) && !/\p{Script=Han}/u.test(text)), [], path);
-    for (const link of await chinese.page.locator('a[href^="/do/"]').all()) paths.add(await link.getAttribute("href"));
+    for (const link of await chinese.page.locator('section a[href^="/do/"]').all()) paths.add(await link.getAttribute("href"));
     if (pages.includes(path)) await shop.open(path).then(() => shop.inspect(path.replace(home, "")));
   }
 }

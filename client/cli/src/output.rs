@@ -181,7 +181,8 @@ impl Listing {
 
 /// Replaces control characters, so that text from users cannot control the terminal.
 pub(crate) fn printable(text: &str) -> String {
-    text.replace(char::is_control, "\u{fffd}")
+    let reorders = |letter| matches!(letter, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+    text.replace(|letter: char| letter.is_control() || reorders(letter), "\u{fffd}")
 }
 
 /// Formats a byte count with a binary unit, such as MiB.

@@ -287,6 +287,9 @@ pub const CHAIN_CHECKS: &[ChainPromise] = &[
     },
 ];
 
+/// The code of the warning that an explorer's mailbox service cannot store messages.
+pub const MAILBOX_FAILING: &str = "MAILBOX_FAILING";
+
 /// Returns the codes of all health findings: the storage cluster's, the ledger's, and the gateways'.
 pub fn finding_codes() -> Vec<&'static str> {
     let of_chain = CHAIN_CHECKS.iter().map(|promise| promise.code);
@@ -299,6 +302,7 @@ pub fn finding_codes() -> Vec<&'static str> {
         .chain(STORE_NETWORK.codes)
         .chain(CHAIN_NETWORK.codes)
         .chain(crate::backlog::BACKLOG_CODES)
+        .chain([MAILBOX_FAILING])
         .collect()
 }
 

@@ -26,7 +26,9 @@ pub use backlog::BACKLOG_CODES;
 pub use dial::{Dialer, QUICK_CALL_TIMEOUT};
 pub use epochs::Epochs;
 pub use error::{ChainError, failed};
-pub use health::{CHAIN_CHECKS, CHAIN_PROMISES, ChainPromise, chain_health, finding_codes, halt_of};
+pub use health::{
+    CHAIN_CHECKS, CHAIN_PROMISES, ChainPromise, MAILBOX_FAILING, chain_health, finding_codes, halt_of,
+};
 pub use links::ChainLinks;
 pub use network::{Followed, Network};
 pub use pool::Connection;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use futures_util::future::try_join_all;
+use futures_util::future::{join_all, try_join_all};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::Mutex;
@@ -15,7 +15,7 @@ use wmall_proto::rpc::Condition;
 use wmall_proto::versions::Versioning;
 use wmall_proto::{BucketName, ErrorCode, ObjectName};
 
-use crate::envelope::Envelope;
+use crate::envelope::{Envelope, MAX_TEXT};
 use crate::error::{Result, error, invalid};
 use crate::protocol::{Contacts, Page, Relation, Thread};
 use crate::rules::Usage;
@@ -25,6 +25,8 @@ pub const MESSAGES_PREFIX: &str = "messages/";
 const PAGE: u32 = 50;
 const MAX_OBJECT: u64 = 1 << 20;
 const ATTEMPTS: usize = 12;
+/// A message has up to five copies, and can start two counters.
+const OBJECTS_PER_MESSAGE: usize = 7;
 
 /// A list of an account's messages.
 #[derive(Clone, Copy)]
@@ -98,6 +100,18 @@ impl Boxes {
         })
     }
 
+    /// Writes as many objects as a message does, and removes them. Any that a crash leaves expire.
+    pub(crate) async fn probe(&self) -> Result<()> {
+        self.lifetime_ms().await?;
+        let id = u64::from_le_bytes(random::bytes());
+        let content = format!("{id:MAX_TEXT$}");
+        let names =
+            Vec::from_iter((0..OBJECTS_PER_MESSAGE).map(|at| format!("{MESSAGES_PREFIX}probes/{id}-{at}")));
+        let written = join_all(names.iter().map(|name| self.write(name, &content, Condition::None))).await;
+        let removed = join_all(names.iter().map(|name| self.remove(name))).await;
+        written.into_iter().map(|result| result.map(drop)).chain(removed).collect()
+    }
+
     async fn read<T: DeserializeOwned>(&self, name: &str) -> Result<(Option<T>, Condition)> {
         let (bytes, condition) = self.store.read_for_update(&self.bucket, &object(name)?, MAX_OBJECT).await?;
         let corrupt = |_| {
@@ -167,7 +181,11 @@ impl Boxes {
         if relation == Relation::Follow {
             return self.write(&marker, owner, Condition::None).await.map(drop);
         }
-        match self.store.remove(self.bucket.clone(), object(&marker)?, Condition::None, false).await {
+        self.remove(&marker).await
+    }
+
+    async fn remove(&self, name: &str) -> Result<()> {
+        match self.store.remove(self.bucket.clone(), object(name)?, Condition::None, false).await {
             Err(missing) if missing.code() == ErrorCode::NotFound => Ok(()),
             removed => Ok(removed?),
         }

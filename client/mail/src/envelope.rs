@@ -11,7 +11,7 @@ use wmall_ledger::json::Base64;
 use wmall_ledger::{AccountId, encode};
 use wmall_rbft::{Checker, Signer, Zip215};
 
-use crate::error::{Result, invalid};
+use crate::error::{Result, error, invalid};
 
 /// Maximum length of a message in bytes.
 pub const MAX_TEXT: usize = 4096;
@@ -51,7 +51,8 @@ impl Envelope {
     pub(crate) fn seal(header: Header, text: &str, key: &KeyFile, readers: &[ReaderId]) -> Result<Self> {
         let text = text.trim().replace("\r\n", "\n");
         if !(1..=MAX_TEXT).contains(&text.len()) {
-            return Err(invalid("a message has 1 to 4096 bytes"));
+            let hint = format!("this one has {}, without the white space around it", text.len());
+            return Err(error("invalid", "a message has 1 to 4096 bytes", &hint));
         }
         let salted = [&random::bytes::<SALT>(), text.as_bytes()].concat();
         let digest = Hex(blake3::hash(&salted).into());

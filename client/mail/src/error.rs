@@ -58,7 +58,7 @@ impl From<ClientError> for MailError {
             _ => error(
                 "bad_config",
                 reason,
-                "its operator checks the bucket, its quota and the explorer's scopes",
+                "its operator checks the bucket, its quota and the explorer's `write` scope",
             ),
         }
     }

@@ -57,7 +57,7 @@ impl FromStr for ServiceUrl {
 impl ServiceUrl {
     fn unreachable(&self, why: &dyn std::error::Error) -> MailError {
         let cause = std::iter::successors(Some(why), |why| why.source()).last().unwrap_or(why);
-        let hint = "check the URL; for a private certificate authority, set SSL_CERT_FILE";
+        let hint = "check the URL, and that the explorer runs; for a private certificate authority, set SSL_CERT_FILE";
         error("unreachable", format!("no valid response from {}: {cause}", self.origin), hint)
     }
 
@@ -88,6 +88,15 @@ impl ServiceUrl {
     /// `unreachable`, or `not_found` if there is no such product.
     pub async fn bought_together(&self, product: u32) -> Result<Vec<u32>> {
         self.fetch(self.http.get(format!("{}/app/together/{product}", self.origin))).await
+    }
+
+    /// Asks the service whether it can store messages.
+    ///
+    /// # Errors
+    ///
+    /// `unreachable`, `no_mailbox`, or as [`MailService::check`](crate::MailService::check).
+    pub async fn check(&self) -> Result<()> {
+        self.fetch(self.http.get(format!("{}/app/mail", self.origin))).await
     }
 
     pub(crate) async fn config(&self) -> Result<Config> {

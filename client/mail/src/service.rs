@@ -1,10 +1,11 @@
 //! Serves the calls of accounts that have signed in. It reads the chain to check their rights, and never sees a text.
 
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use futures_util::future::try_join_all;
 use serde_json::{Value, json};
-use tokio::sync::Semaphore;
+use tokio::sync::{Mutex, Semaphore};
 use wmall_base::clock::now_ms;
 use wmall_chain_runtime::mall::{Delivery, FileHash, Order, OrderState, Query, ShopCustomer, WholeOrder};
 use wmall_chain_runtime::members::{Member, Offices, Role, Status};
@@ -22,31 +23,57 @@ use crate::rules::{ACCOUNT_QUOTA, MEMBER_QUOTA, PAIR_QUOTA};
 
 const MAX_CALLS: usize = 128;
 const MAX_SKEW_MS: u64 = 10 * 60_000;
+/// Shorter than a client's timeout, so that the client learns the cause.
+const CALL_TIMEOUT: Duration = Duration::from_secs(25);
+/// Anyone can request a probe, so its result is reused for this long.
+const PROBE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The mailbox service.
 pub struct MailService {
     chain: Arc<ChainClient>,
     boxes: Boxes,
     calls: Semaphore,
+    health: Mutex<Option<(Instant, Result<()>)>>,
 }
 
 fn denied(reason: &str) -> MailError {
     error("denied", reason, "staff can use only the threads of their shop's orders; check the key")
 }
 
+async fn in_time<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
+    let late = |_| {
+        error(
+            "timeout",
+            "the mailbox service gets no response from the store or the chain",
+            "try again, or tell its operator",
+        )
+    };
+    tokio::time::timeout(CALL_TIMEOUT, work).await.map_err(late)?
+}
+
 impl MailService {
     /// `chain` needs an auditor's token, and `store` the `write` scope on `bucket` and on the shops' address buckets.
     pub fn new(chain: Arc<ChainClient>, store: Client, bucket: BucketName) -> Self {
-        Self { chain, boxes: Boxes::new(store, bucket), calls: Semaphore::new(MAX_CALLS) }
+        Self {
+            chain,
+            boxes: Boxes::new(store, bucket),
+            calls: Semaphore::new(MAX_CALLS),
+            health: Mutex::default(),
+        }
     }
 
-    /// Checks that the bucket can be read, and expires messages.
+    /// Checks that the bucket takes and expires messages. The result is up to ten seconds old.
     ///
     /// # Errors
     ///
-    /// `bad_config` or `unavailable`.
+    /// `bad_config`, `unavailable` or `timeout`.
     pub async fn check(&self) -> Result<()> {
-        self.boxes.lifetime_ms().await.map(drop)
+        let mut health = self.health.lock().await;
+        if let Some((_, result)) = health.as_ref().filter(|(since, _)| since.elapsed() < PROBE_INTERVAL) {
+            return result.clone();
+        }
+        let result = in_time(self.boxes.probe()).await;
+        health.insert((Instant::now(), result)).1.clone()
     }
 
     /// Serves a call of an account whose key has signed in. A change is durable when this returns.
@@ -66,7 +93,7 @@ impl MailService {
                 "the council must upgrade the chain",
             ));
         }
-        let result = self.dispatch(caller, call).await;
+        let result = in_time(self.dispatch(caller, call)).await;
         if let Err(failed) = &result
             && (failed.is_temporary() || ["bad_config", "refused"].contains(&failed.code.as_str()))
         {
@@ -210,15 +237,20 @@ impl MailService {
         };
         let of_staff = order.as_ref().map(|order| (order.merchant, Folder::Shop));
         let places = [(to, Folder::All), (to, thread(from)), (from, thread(to))].into_iter().chain(of_staff);
-        let names = Vec::from_iter(places.map(|(owner, folder)| folder.name(&owner, envelope)));
-        try_join_all(names.iter().map(|name| self.boxes.write(name, envelope, Condition::Absent))).await?;
+        // The sender must not see a message that the recipient lacks.
+        for party in [to, from] {
+            let own = places.clone().filter(|(owner, _)| *owner == party);
+            let names = Vec::from_iter(own.map(|(owner, folder)| folder.name(&owner, envelope)));
+            try_join_all(names.iter().map(|name| self.boxes.write(name, envelope, Condition::Absent)))
+                .await?;
+        }
         self.boxes.write(&receipt, envelope, Condition::Absent).await.map(drop)
     }
 
     /// Applies the recipient's rules and the quotas. A sender that could not otherwise get a reply follows the recipient.
     async fn admit(&self, from: AccountId, to: AccountId, has_order: bool) -> Result<()> {
-        let ((), quota, contacts, own) = tokio::try_join!(
-            self.check(),
+        let (_, quota, contacts, own) = tokio::try_join!(
+            self.boxes.lifetime_ms(),
             self.quota(from),
             self.boxes.contacts(&to),
             self.boxes.contacts(&from)
@@ -250,7 +282,20 @@ impl MailService {
     async fn is_open(&self, from: AccountId, to: AccountId) -> Result<bool> {
         let customer = Query::Customer { merchant: from, buyer: to };
         Ok(self.member(to).await?.is_some()
-            || self.chain.mall::<Option<ShopCustomer>>(customer).await?.is_some())
+            || self.chain.mall::<Option<ShopCustomer>>(customer).await?.is_some()
+            || self.is_arbiter(from).await? && self.has_dispute(to).await?)
+    }
+
+    async fn is_arbiter(&self, account: AccountId) -> Result<bool> {
+        Ok(self
+            .member(account)
+            .await?
+            .is_some_and(|member| member.roles.contains(&Role::Arbiter) && member.status == Status::Active))
+    }
+
+    async fn has_dispute(&self, buyer: AccountId) -> Result<bool> {
+        let newest: Vec<Order> = self.chain.mall(Query::Purchases { buyer, before: None }).await?;
+        Ok(newest.iter().any(|order| order.state == OrderState::Disputed))
     }
 
     /// Each caller's disclosure has its own name, so nobody can replace what another has disclosed.
@@ -263,9 +308,7 @@ impl MailService {
     ) -> Result<()> {
         let order = self.order(party, envelope.header.order).await?;
         let thread = Folder::Thread(Thread::Order(order.id));
-        let is_arbiter =
-            |member: Member| member.roles.contains(&Role::Arbiter) && member.status == Status::Active;
-        if order.state != OrderState::Disputed || !self.member(arbiter).await?.is_some_and(is_arbiter) {
+        if order.state != OrderState::Disputed || !self.is_arbiter(arbiter).await? {
             return Err(error(
                 "not_disputed",
                 "only the thread of a disputed order can be disclosed, and only to an arbiter",
@@ -297,7 +340,10 @@ impl MailService {
         if self.chain.holdings(&buyer).await?.0.is_empty() {
             self.quota(buyer).await?;
         }
-        self.boxes.spend(format!("{buyer}-addresses"), ACCOUNT_QUOTA).await?;
-        Ok(self.boxes.store.put_address(&file).await?)
+        match self.boxes.spend(format!("{buyer}-addresses"), ACCOUNT_QUOTA).await {
+            // A full mailbox must not stop orders.
+            Err(failed) if failed.code != "bad_config" => Err(failed),
+            _ => Ok(self.boxes.store.put_address(&file).await?),
+        }
     }
 }

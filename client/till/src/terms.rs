@@ -45,12 +45,17 @@ impl FromStr for Moment {
     }
 }
 
-/// Reads `10%`, or an amount of POINT.
+/// Reads `10%`, its Chinese form `9折`, or an amount of POINT.
 ///
 /// # Errors
 ///
 /// Returns what to write instead.
 pub fn parse_discount(text: &str) -> Result<Discount, String> {
+    if let Some(tenths) = text.trim().strip_suffix('折') {
+        let paid_bps = parse_amount(tenths.trim(), 3)?;
+        let share = (paid_bps < 10_000).then(|| Discount::Share(10_000 - paid_bps as u16));
+        return share.ok_or("write the tenths that the buyer pays, such as 8.5折".into());
+    }
     match text.trim().strip_suffix(['%', '％']) {
         Some(percent) => Ok(Discount::Share(parse_amount(percent.trim(), 2)?.try_into().unwrap_or(u16::MAX))),
         None => parse_amount(text.trim(), POINT_DECIMALS).map(Discount::Amount),
@@ -60,6 +65,14 @@ pub fn parse_discount(text: &str) -> Result<Discount, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_chinese_discount_names_the_share_that_is_paid() {
+        assert_eq!(
+            ["15％", "8.5折", "85折"].map(|text| parse_discount(text).ok()),
+            [Some(1500), Some(1500), None].map(|bps| bps.map(Discount::Share))
+        );
+    }
 
     #[test]
     fn a_day_lasts_until_its_end_in_its_own_zone() {

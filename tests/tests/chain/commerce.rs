@@ -110,6 +110,10 @@ fn check_exports(scene: &Scene) {
         [300_000, 50_000]
     );
 
+    assert_eq!(scene.rows("tables/order_states").iter().filter(|row| row["state"] == "closed").count(), 2);
+    scene.fails(shop, &format!("{} --from 999999", export(&all)), "lower --from");
+    cluster.write("damaged/export.json", b"{");
+    scene.fails(shop, &export(&cluster.path("damaged")), "corrupt");
     scene.fails(bob, &export(&cluster.path("stolen")), "role");
     scene.fails(shop, &format!("data export --all --dir {all}"), "role");
     scene.fails(bob, &format!("data export --account {} --dir {tables}", bob.address), "not_empty");
@@ -143,10 +147,15 @@ fn a_promoted_order_pays_its_referrer_and_reaches_the_reports_and_exports() {
         "mall sale MUG=10 --to 2099-01-01+08:00",
         "mall service CLASS",
         "mall coupon set SPRING --discount 10% --to 2099-01-01 --per-buyer 1",
+        // These two keep the terms that they omit.
+        "mall coupon set spring --to 2099-02-02",
+        "mall policy delivery Post --default",
     ] {
         scene.sends(shop, command);
     }
     scene.gets(shop, &format!("data export --shop TEA --dir {}", cluster.path("tables")));
+    scene.fails(shop, "mall sale MUG=9 --from 2099-03-03 --to 2099-03-04", "one sale at a time");
+    scene.fails(shop, "mall policy location 门店 --remove", "needs the location");
     let invitation = scene.gets(bob, &format!("growth invite {}", bob.address));
     scene.sends(alice, &format!("growth accept {}", invitation["link"].as_str().unwrap()));
     scene.fails(alice, "order place TEA MUG --coupon WINTER", "invalid_coupon");
@@ -154,6 +163,7 @@ fn a_promoted_order_pays_its_referrer_and_reaches_the_reports_and_exports() {
     scene.sends(alice, "order place TEA MUG=3 --coupon spring");
     scene.fails(alice, "order place TEA MUG --coupon SPRING", "coupon_used");
     scene.sends(alice, "order place TEA CLASS");
+    scene.fails(shop, "order address 2", "needs no address");
     for (user, step) in [
         (shop, "accept 1"),
         (shop, "ship 1"),
@@ -236,6 +246,26 @@ fn check_quota(scene: &Scene, arbiter: &User) {
     });
 }
 
+/// Lets a message fail after each number of its copies.
+fn check_full_bucket(scene: &Scene) {
+    let Scene { cluster, shop, alice, url, .. } = scene;
+    let is_reported = || {
+        let health = scene.output(shop, &format!("health --config {}", cluster.config()));
+        String::from_utf8_lossy(&health.stdout).contains("MAILBOX_FAILING")
+    };
+    assert!(!is_reported());
+    for room in (0..4).rev() {
+        let stored = scene.gets(shop, "ls mailbox").as_array().unwrap().len();
+        cluster.run(&words(&format!("bucket set mailbox --max-objects {}", stored + room)));
+        scene.fails(alice, "message send --order 1 lost", "bad_config");
+        assert_ne!(scene.texts(alice, "--order 1")[0], "lost");
+    }
+    cluster.run(&words("bucket set mailbox --max-bytes 1K"));
+    scene.sends(alice, &format!("order place TEA MUG --address {} --mailbox {url}", cluster.path("home")));
+    wmall_tests::wait_until("health reports the mailbox", LONG, is_reported);
+    assert_says(&Browser::new(&cluster.folder()).request("GET /healthz/mail", "").0, "503");
+}
+
 #[test]
 fn messages_reach_only_their_readers_and_no_server_stores_their_text() {
     let scene = &Scene::new();
@@ -270,12 +300,14 @@ fn messages_reach_only_their_readers_and_no_server_stores_their_text() {
     let thread = json!(["好的", MARK]);
     assert_eq!(scene.texts(till, &format!("--merchant TEA --address-secret {secret}")), thread);
     assert_eq!(scene.texts(alice, "--order 1"), thread);
+    assert_eq!(scene.texts(till, &format!("--order 1 --address-secret {secret}")), thread);
     scene.fails(till, &format!("message ls --merchant TEA --with {}", alice.address), "denied");
     scene.fails(bob, "message ls --merchant TEA", "denied");
     assert_eq!(scene.gets(till, &format!("order address 1 --address-secret {secret}"))["address"], MARK);
 
     let disclose = format!("message disclose 1 --arbiter {}", arbiter.address);
     scene.fails(alice, &disclose, "not_disputed");
+    scene.fails(arbiter, &to_alice, "not_accepted");
     for (user, step) in [(shop, "accept 1"), (shop, "ship 1"), (alice, "dispute 1 --reason late")] {
         scene.sends(user, &format!("order {step}"));
     }
@@ -292,6 +324,8 @@ fn messages_reach_only_their_readers_and_no_server_stores_their_text() {
     scene.gets(alice, "order forget 1");
     scene.fails(shop, "order address 1", "deleted");
     check_quota(scene, arbiter);
+    scene.gets(arbiter, &to_alice);
+    check_full_bucket(scene);
 
     cluster.run(&words("bucket lifecycle set mailbox messages --prefix messages/ --older-than 1s --expire"));
     cluster.wait_answer(&words("ls mailbox/messages/"), "the messages are deleted", LONG, |all| {
@@ -299,6 +333,5 @@ fn messages_reach_only_their_readers_and_no_server_stores_their_text() {
     });
     assert_eq!(scene.gets(bob, "message contacts")["blocked"], json!([shop.id()]));
     cluster.run(&words("bucket lifecycle rm mailbox messages"));
-    scene.fails(shop, &to_alice, "bad_config");
-    assert_says(&Browser::new(&cluster.folder()).request("GET /healthz/mail", "").0, "503");
+    scene.fails(shop, &to_alice, "does not expire messages");
 }

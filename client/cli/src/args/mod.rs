@@ -36,7 +36,7 @@ use crate::cmd::loyalty::reserve::ReserveCommand;
 use crate::cmd::loyalty::settlement::SettlementCommand;
 use crate::cmd::mall::ads::AdsCommand;
 use crate::cmd::mall::data::DataCommand;
-use crate::cmd::mall::message::MessageCommand;
+use crate::cmd::mall::message::{MailboxArgs, MessageCommand};
 use crate::cmd::mall::order::OrderCommand;
 use crate::cmd::mall::shop::MallCommand;
 use crate::cmd::nodes::cluster_init::ClusterCommand;
@@ -211,6 +211,8 @@ pub(crate) enum Command {
     Health {
         #[command(subcommand)]
         command: Option<HealthCommand>,
+        #[command(flatten)]
+        mailbox: MailboxArgs,
     },
     /// Show a live cluster status, refreshed every second.
     Top,

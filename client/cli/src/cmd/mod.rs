@@ -73,7 +73,7 @@ async fn dispatch(context: &Context, command: Command) -> Result<(), Failure> {
         Command::Top => top::run(context).await,
         Command::Config(ConfigCommand::Show { origin }) => show_config::show(context, origin),
         Command::Dashboard { .. } => identity::dashboard(context).await,
-        Command::Health { command } => health::run(context, command).await,
+        Command::Health { command, mailbox } => health::run(context, command, mailbox.url).await,
         Command::Doctor(args) => doctor::run(context, &args.dir, args.node.as_deref()).await,
         Command::Events(args) => events::events(context, &args).await,
         Command::Capacity { command } => capacity::capacity(context, command).await,

@@ -96,7 +96,7 @@ pub(crate) fn describe(summary: &SnapshotSummary) -> String {
 
 /// Formats one value per line, each after its name.
 pub(crate) fn fields<'a>(all: impl IntoIterator<Item = (&'a str, String)>) -> String {
-    all.into_iter().map(|(name, value)| format!("{name:<12}{}\n", printable(&value))).collect()
+    all.into_iter().map(|(name, value)| format!("{name:<11} {}\n", printable(&value))).collect()
 }
 
 /// Returns the JSON name of an enum's variant.

@@ -21,6 +21,15 @@ pub enum ExportError {
     /// The destination has something else.
     #[error("the destination has other files, or the export of another chain or account")]
     Foreign,
+    /// The file that records the progress cannot be parsed.
+    #[error("export.json is damaged")]
+    Damaged,
+    /// The export would start after the next block.
+    #[error("the chain has only {height} blocks")]
+    Future {
+        /// The height of the last final block.
+        height: u64,
+    },
     /// The rows of an interrupted part are no longer all available.
     #[error("the validator no longer has all rows of the part that was interrupted")]
     Incomplete,

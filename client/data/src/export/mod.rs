@@ -70,7 +70,7 @@ impl Cursor {
         let (bytes, condition) = to.read(CURSOR).await?;
         let found = match bytes {
             Some(bytes) => {
-                serde_json::from_slice::<Self>(&bytes).ok().map(|known| Self { condition, ..known })
+                Some(Self { condition, ..serde_json::from_slice(&bytes).map_err(|_| ExportError::Damaged)? })
             }
             None => to.is_empty().await?.then(|| Self {
                 format: 1,
@@ -129,6 +129,9 @@ pub async fn export(
     let _lock = to.lock()?;
     let mut cursor = Cursor::open(to, chain.genesis().id().0.into(), scope).await?;
     let head = chain.any().await?.status().await.map_err(ChainError::from)?;
+    if from_height > head.final_height + 1 {
+        return Err(ExportError::Future { height: head.final_height });
+    }
     let mut exported = Exported { height: head.final_height, rows: BTreeMap::new() };
     for source in sources(chain, scope).await? {
         let is_by_time = matches!(source, Source::Sales(_));

@@ -90,16 +90,21 @@ impl Tables {
     pub(super) fn add_order(&mut self, closed_ms: u64, sale: &OrderDetails) {
         let OrderDetails { order, lines, .. } = sale;
         let charges = sale.charges();
-        let [fee, commission, proceeds] =
-            order.payout.map_or([0; 3], |paid| [paid.fee, paid.commission, paid.proceeds]);
+        let [fee, commission, proceeds, points] =
+            order.payout.map_or([0; 4], |paid| [paid.fee, paid.commission, paid.proceeds, paid.points]);
         let row = json!({
             "order_id": order.id, "merchant": order.merchant.address(), "buyer": order.buyer.address(), "state": order.state,
             "placed": order.entered_ms(OrderState::Placed).and_then(timestamp), "closed": timestamp(closed_ms),
             "fulfilment": charges.fulfilment, "method": charges.method, "coupon": charges.coupon,
             "goods": charges.goods, "discount": charges.discount, "delivery_fee": charges.delivery_fee,
             "total": order.total, "refunded": order.refunded, "fee": fee, "commission": commission, "proceeds": proceeds,
+            "points": points,
         });
         self.add("orders", &row);
+        for change in &order.history {
+            let row = json!({ "order_id": order.id, "time": timestamp(change.at_ms), "state": change.state, "note": change.note });
+            self.add("order_states", &row);
+        }
         for (line, paid) in lines.iter().zip(charges.shares(lines, |line| line.quantity)) {
             let row = json!({
                 "order_id": order.id, "sku": line.sku, "product": line.product, "price": line.price,

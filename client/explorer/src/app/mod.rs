@@ -128,10 +128,15 @@ impl App {
                 .hint("Its operator adds --mailbox-bucket.")
         };
         let service = self.mail.get().ok_or_else(off)?;
-        let caller =
-            self.account(request)?.ok_or_else(|| denied("this page is not public", "Sign in again."))?;
-        let call = serde_json::from_slice(&request.body(MAX_BODY).await?).map_err(invalid)?;
-        Ok(match service.serve(caller, call).await {
+        let result = if request.is_post {
+            let caller =
+                self.account(request)?.ok_or_else(|| denied("this page is not public", "Sign in again."))?;
+            let call = serde_json::from_slice(&request.body(MAX_BODY).await?).map_err(invalid)?;
+            service.serve(caller, call).await
+        } else {
+            service.check().await.map(|()| Value::Null)
+        };
+        Ok(match result {
             Ok(body) => (StatusCode::OK, body),
             Err(error) if error.is_temporary() => {
                 (StatusCode::SERVICE_UNAVAILABLE, json!({ "error": error }))
@@ -185,7 +190,7 @@ impl App {
             return file;
         }
         let result = match path {
-            ["mail"] if request.is_post => Box::pin(self.mail(request)).await,
+            ["mail"] => Box::pin(self.mail(request)).await,
             _ => Box::pin(self.call(site, request, path)).await.map(|body| (StatusCode::OK, body)),
         };
         let (status, body) = result.unwrap_or_else(|error| (error.status, error.json()));

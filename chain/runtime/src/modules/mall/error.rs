@@ -15,7 +15,7 @@ errors! {
         "`wmall mall product` lists a product's SKUs; a merchant adds them with `wmall mall open` and `import`";
     OutOfStock = 1703, "out_of_stock" as "out_of_stock",
         "too few units are in stock",
-        "`wmall mall product` shows the current stock and prices",
+        "`wmall mall product` shows the stock; another delivery method may have more",
         { sku: String, available: u64, needed: u32 } => "{sku} has {available} in stock, but this needs {needed}";
     BuyerLimit = 1704, "buyer_limit",
         "the order exceeds a variant's limit per buyer",
@@ -63,7 +63,7 @@ errors! {
         { location: String } => "the shop has no location {location}";
     InvalidCoupon = 1717, "invalid_coupon",
         "the shop has no such coupon, or it is not valid now",
-        "check the code and its dates, or order without it";
+        "check the code and its dates";
     CouponUsed = 1718, "coupon_used",
         "the coupon is used up, in total or by this buyer",
         "order without it";

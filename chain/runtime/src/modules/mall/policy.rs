@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use super::error::Error;
-use super::rules::MAX_CODE;
 use crate::credentials::{self, PURPOSES, PurposeId};
 use crate::modules::prelude::*;
 use crate::point::MAX_AMOUNT;
@@ -12,6 +11,7 @@ use crate::point::MAX_AMOUNT;
 pub const POLICIES: Table<AccountId, Policy> = Table::new(MALL_MODULE, "policies");
 /// Maximum number of a shop's delivery methods, and of its named locations.
 pub const MAX_METHODS: usize = 16;
+const MAX_NAME: usize = 64;
 
 /// A way in which goods reach their buyer. Amounts are in units of POINT.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
@@ -56,7 +56,7 @@ pub struct Policy {
 
 fn are_names<'a>(names: impl ExactSizeIterator<Item = &'a String>) -> bool {
     let count = names.len();
-    count <= MAX_METHODS && BTreeSet::from_iter(names.filter(|name| is_text(name, MAX_CODE))).len() == count
+    count <= MAX_METHODS && BTreeSet::from_iter(names.filter(|name| is_text(name, MAX_NAME))).len() == count
 }
 
 impl Policy {
@@ -99,11 +99,14 @@ impl Policy {
     pub(super) fn save(&self, context: &mut Context<'_, '_>, merchant: &AccountId) -> Outcome {
         let are_named =
             are_names(self.methods.iter().map(|method| &method.name)) && are_names(self.locations.iter());
-        let rule = "a shop has at most 16 methods and 16 locations, with distinct names of 1 to 32 bytes";
+        let rule = "a shop has at most 16 methods and 16 locations, with distinct names of 1 to 64 bytes";
         require(context, are_named, rule)?;
         for method in &self.methods {
             require(context, method.fee <= MAX_AMOUNT, "a delivery fee is at most 100000000000 POINT")?;
-            self.check_location(&method.location)?;
+            let DeliveryMethod { name, location, .. } = method;
+            self.check_location(location).map_err(|unknown| {
+                unknown.with(message!("the method {name} needs the location {location}", name, location))
+            })?;
         }
         require(context, self.second_level_bps <= 5000, "the second level gets at most 50% of a commission")?;
         let exists = self.verification.iter().all(|wanted| context.get(&PURPOSES, &wanted.purpose).is_some());

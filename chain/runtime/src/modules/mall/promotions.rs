@@ -86,12 +86,19 @@ pub(super) fn set_sales(context: &mut Context<'_, '_>, merchant: AccountId, all:
     check_batch(context, all.len())?;
     for Markdown { sku, sale } in all {
         let key = (merchant, sku);
-        let Pricing { list_price, is_service, .. } =
+        let pricing @ Pricing { list_price, is_service, .. } =
             Pricing::of(context, &key)?.ok_or(not_for_sale(&key.1))?;
         if let Some(sale) = sale {
             let is_lower = (1..list_price).contains(&sale.price);
             require(context, is_lower, "a sale price is above 0, and below the list price")?;
             check_dates(context, sale.from_ms, sale.until_ms)?;
+            let now_ms = context.time.0;
+            let interrupts = sale.from_ms > now_ms && pricing.sale_at(now_ms).is_some();
+            require(
+                context,
+                !interrupts,
+                "a variant has one sale at a time; end the running sale before you schedule another",
+            )?;
         }
         context.put(&EXTRAS, &key, &Extras { sale, is_service });
     }

@@ -104,6 +104,8 @@ pub enum Query {
     Quote { merchant: AccountId, lines: Vec<Units>, choices: Choices, at_ms: u64 },
     /// Up to 256 coupons of a shop, after the one with a code.
     Coupons { merchant: AccountId, after: Option<String> },
+    /// A shop's coupon, or null.
+    Coupon { merchant: AccountId, code: String },
     /// The stock of up to 256 SKUs at each location that has had any.
     Inventory { merchant: AccountId, skus: Vec<String> },
     /// Up to 24 of a shop's last 1,024 stock records, newest first, below a number.
@@ -149,6 +151,7 @@ pub(crate) enum Response {
     Pricing(Vec<Option<Pricing>>),
     Quote(OrderQuote),
     Coupons(Vec<IssuedCoupon>),
+    Coupon(Option<IssuedCoupon>),
     Inventory(Vec<LocalStock>),
     StockRecords(Vec<StockRecord>),
     Rating(CreditRating),
@@ -242,6 +245,7 @@ impl ModuleQuery for Query {
             | Self::Sales { merchant: account, .. }
             | Self::Bids(account)
             | Self::Coupons { merchant: account, .. }
+            | Self::Coupon { merchant: account, .. }
             | Self::Inventory { merchant: account, .. }
             | Self::StockRecords { merchant: account, .. }
             | Self::Customer { merchant: account, .. }
@@ -317,6 +321,9 @@ impl ModuleQuery for Query {
             Self::Quote { merchant, lines, choices, at_ms } => {
                 let lines = lines.into_iter().take(MAX_LINES).map(|line| (line.sku, line.quantity));
                 Response::Quote(Basket::read(&state, merchant, lines, choices)?.quote(at_ms))
+            }
+            Self::Coupon { merchant, code } => {
+                Response::Coupon(promotions::find(&state, member(merchant)?, &code)?)
             }
             Self::Coupons { merchant, after } => {
                 Response::Coupons(promotions::coupons(state, member(merchant)?, after)?)

@@ -210,7 +210,7 @@ fn print_ordered(context: &Context, id: Hex, height: u64) -> Outcome {
 /// Prints the result of the transaction that first used a reference.
 pub(crate) async fn repeated(context: &Context, chain: &ChainClient, first: &Referenced) -> Outcome {
     context.confirm(
-        "note: the reference was used before; this is the first result, and the amount was not paid again",
+        "note: the reference was used before; this is the first result, and nothing was paid or changed again",
     );
     print_first_use(context, chain, first.transaction.into(), first.height, true).await
 }

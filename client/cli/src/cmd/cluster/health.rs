@@ -4,7 +4,8 @@
 
 use clap::Subcommand;
 use wmall_chain_api::StatusView;
-use wmall_client::{ChainClient, ChainError, Client, chain_health, harm_of_deletion};
+use wmall_client::{ChainClient, ChainError, Client, MAILBOX_FAILING, chain_health, harm_of_deletion};
+use wmall_mail::ServiceUrl;
 use wmall_proto::health::{
     Finding, Severity, access_health, gateway_health, health_with, keep_deletion_held, worst,
 };
@@ -17,7 +18,7 @@ use wmall_proto::{Address, BucketName};
 use crate::cmd::context::Context;
 use crate::cmd::parse::parse_duration;
 use crate::exit::Failure;
-use crate::output::table;
+use crate::output::{printable, table};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum HealthCommand {
@@ -36,11 +37,16 @@ pub(crate) enum HealthCommand {
     },
 }
 
-pub(crate) async fn run(context: &Context, command: Option<HealthCommand>) -> Result<(), Failure> {
+pub(crate) async fn run(
+    context: &Context,
+    command: Option<HealthCommand>,
+    mailbox: Option<ServiceUrl>,
+) -> Result<(), Failure> {
     if command.is_none() && context.client_config()?.metadata.is_empty() {
         context.confirm("note: the configuration lists no metadata nodes, so only the chain is checked");
-        let (answers, of_chain) = tokio::join!(validator_statuses(context), chain_findings(context));
-        return report(context, &[chain_health(&answers?), of_chain].concat());
+        let (answers, of_chain, of_mailbox) =
+            tokio::join!(validator_statuses(context), chain_findings(context), mailbox_findings(mailbox));
+        return report(context, &[chain_health(&answers?), of_chain, of_mailbox].concat());
     }
     let store = context.connect().await?;
     let mute = match command {
@@ -56,7 +62,8 @@ pub(crate) async fn run(context: &Context, command: Option<HealthCommand>) -> Re
         return Ok(());
     }
     let status = store.status().await?;
-    let (answers, of_chain) = tokio::join!(validator_statuses(context), chain_findings(context));
+    let (answers, of_chain, of_mailbox) =
+        tokio::join!(validator_statuses(context), chain_findings(context), mailbox_findings(mailbox));
     let answers = answers?;
     let of_store = store_network(&store, &status).await?;
     let gateways = if status.feature_level >= GATEWAYS { store.gateways().await? } else { Vec::new() };
@@ -70,6 +77,7 @@ pub(crate) async fn run(context: &Context, command: Option<HealthCommand>) -> Re
             chain_health(&answers),
             of_store.findings(&STORE_NETWORK),
             of_chain,
+            of_mailbox,
         ]
         .concat(),
     );
@@ -157,4 +165,15 @@ async fn chain_findings(context: &Context) -> Vec<Finding> {
     let Ok(chain) = context.chain() else { return Vec::new() };
     let (links, backlog) = tokio::join!(chain.links(), chain.backlog_findings());
     [links.status().findings(&CHAIN_NETWORK), backlog].concat()
+}
+
+async fn mailbox_findings(service: Option<ServiceUrl>) -> Vec<Finding> {
+    let Some(service) = service else { return Vec::new() };
+    Vec::from_iter(service.check().await.err().map(|failed| Finding {
+        code: MAILBOX_FAILING,
+        severity: Severity::Warning,
+        what: printable(&failed.reason),
+        advice: "read the explorer's /healthz/mail and its log",
+        muted: false,
+    }))
 }

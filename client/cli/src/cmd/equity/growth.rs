@@ -110,14 +110,17 @@ fn overview(found: &GrowthOverview) -> String {
         [&[name.into()][..], &[fund.budget, fund.spent, fund.balance, fund.available()].map(wmall)].concat()
     };
     let rows = [("community", found.community), ("marketing", found.marketing)].map(row);
-    format!("{terms}\n{}", table(&["pool", "budget", "spent", "balance", "available"], rows))
+    format!(
+        "{terms}\n{}\n\nThe pools are shown in steps of 1% of their budgets.",
+        table(&["pool", "budget", "spent", "balance", "available"], rows)
+    )
 }
 
 fn contributor(found: &Contributor) -> String {
     let head = fields([
         ("invited by", found.referrer.map_or("nobody".into(), |referrer| referrer.address())),
         ("has invited", found.invited.to_string()),
-        ("claimable", wmall(found.claimable)),
+        ("claimable", format!("{} WMALL", wmall(found.claimable))),
     ]);
     let rows = found.statements.iter().flat_map(|statement| {
         statement.lines.iter().map(|line| {

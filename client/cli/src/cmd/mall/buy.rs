@@ -98,6 +98,8 @@ pub(super) async fn place(context: &Context, chain: &ChainClient, args: PlaceArg
         }
     } else if !order.is_repeat && order.is_shipped() && !order.shop.terms.address_bucket.is_empty() {
         context.confirm("warning: the shop delivers, but this order has no --address");
+    } else if !order.is_repeat && !order.is_shipped() && args.address.is_some() {
+        context.confirm("note: a pick-up or a service needs no address, so yours is not sent");
     }
     execute(context, chain, body, &args.execute).await
 }

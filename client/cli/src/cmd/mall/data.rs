@@ -110,8 +110,13 @@ async fn export(context: &Context, chain: &ChainClient, args: ExportArgs) -> Out
     };
     let exported =
         wmall_data::export(chain, scope, &destination, args.from).await.map_err(|failed| match failed {
-            ExportError::Chain(why @ ChainError::Refused(_)) => Failure::from(why)
-                .hint("use a validator with a complete index, or start a new export with --from"),
+            ExportError::Chain(why @ ChainError::Refused(_)) => Failure::from(why).hint(match scope {
+                Scope::Everything => "--all needs an auditor's token",
+                _ => "use the account's token, and a validator with a complete index or --from",
+            }),
+            ExportError::Damaged => Failure::check("corrupt", failed.to_string())
+                .hint("restore the whole export from a backup, or start a new one"),
+            ExportError::Future { .. } => Failure::usage(failed.to_string()).hint("lower --from"),
             ExportError::Chain(why) => why.into(),
             ExportError::Store(why) => why.into(),
             ExportError::Local(why) => Failure::local("cannot write the export", &why)
@@ -221,7 +226,7 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: DataCom
                 ]
             };
             context.format.print(&all, |all| {
-                table(&["customer", "days", "orders", "spent", "scores", "segment"], all.iter().map(row))
+                table(&["customer", "days", "orders", "spent", "r f v", "segment"], all.iter().map(row))
             })
         }
         DataCommand::Cohorts(shop) => {

@@ -36,9 +36,20 @@ pub(crate) struct StaffArgs {
     /// As staff, use the threads of this shop's orders: the symbol of its points, or its address.
     #[arg(long, env = "WMALL_MERCHANT")]
     merchant: Option<MerchantOf>,
-    /// File from `wmall mall secret`, with which staff read those threads.
+    /// File from `wmall mall secret`, with which staff read those threads. Repeat it for earlier secrets.
     #[arg(long, value_name = "FILE", env = "WMALL_ADDRESS_SECRET")]
-    address_secret: Option<PathBuf>,
+    address_secret: Vec<PathBuf>,
+}
+
+impl StaffArgs {
+    /// Returns the mailbox's owner. With an address secret, an order implies its shop.
+    async fn account(&self, chain: &ChainClient, key: &KeyFile, order: Option<u64>) -> Outcome<AccountId> {
+        if let Some(id) = order.filter(|_| self.merchant.is_none() && !self.address_secret.is_empty()) {
+            let order = chain.mall_order(id).await?.order;
+            return Ok(if order.buyer == key.account() { order.buyer } else { order.merchant });
+        }
+        merchant_of(chain, self.merchant.as_ref(), Some(key)).await
+    }
 }
 
 #[derive(Debug, Args)]
@@ -132,7 +143,12 @@ pub(super) fn read_text(file: &Path) -> Outcome<String> {
         true => std::io::read_to_string(std::io::stdin().take(16 * MAX_TEXT as u64)),
         false => wmall_runtime::text::read(file),
     };
-    read.map_err(|error| Failure::local(format!("cannot read {}", file.display()), &error))
+    let text = read.map_err(|error| Failure::local(format!("cannot read {}", file.display()), &error))?;
+    Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
+}
+
+pub(super) fn printable_lines(text: &str) -> impl Iterator<Item = String> {
+    text.lines().map(|line| printable(&line.replace('\t', "    ")))
 }
 
 pub(super) fn load_secret(file: Option<&Path>) -> Outcome<Option<AddressSecret>> {
@@ -161,12 +177,11 @@ fn show(letter: &Letter) -> String {
         format!("\nby   {}", letter.author.address())
     };
     let warning = if letter.is_verified { "" } else { " (sender not verified)" };
-    let text = letter
-        .text
-        .as_ref()
-        .map_or("(sealed to another key; staff need --address-secret)\n".into(), |text| {
-            String::from_iter(text.lines().map(|line| format!("    {}\n", printable(line))))
-        });
+    let text =
+        letter.text.as_ref().map_or(
+            "(sealed to another key; staff need the --address-secret of that time)\n".into(),
+            |text| String::from_iter(printable_lines(text).map(|line| format!("    {line}\n"))),
+        );
     format!(
         "{}{order}{warning}\nfrom {}{author}\nto   {}\n{text}",
         time(letter.sent_ms),
@@ -206,8 +221,16 @@ pub(crate) async fn run(context: &Context, chain: &ChainClient, command: Message
     let key = load(&owner.sign.key)?;
     let mut mailbox = Mailbox::new(owner.mailbox.required()?, chain, &key);
     if let Ls { staff, .. } | Disclose { staff, .. } = &command {
-        let account = merchant_of(chain, staff.merchant.as_ref(), Some(&key)).await?;
-        mailbox = mailbox.for_shop(account, load_secret(staff.address_secret.as_deref())?.as_ref());
+        let order = match command {
+            Ls { order, .. } => order,
+            Disclose { order, .. } => Some(order),
+            _ => None,
+        };
+        let account = staff.account(chain, &key, order).await?;
+        mailbox = mailbox.for_shop(account, None);
+        for file in &staff.address_secret {
+            mailbox = mailbox.for_shop(account, load_secret(Some(file))?.as_ref());
+        }
     }
     let relate = async |args: &RelateArgs, relation, done: &str| {
         let other = args.account.account(chain).await?;

@@ -1,11 +1,13 @@
 //! `wmall order`: the steps of an order, its listings, and its delivery address.
 
 use wmall_chain_api::AddressSecret;
-use wmall_chain_runtime::mall::{Act, Line, Order, OrderDetails, OrderNotice, PAGE_SIZE, Query, Step, Units};
+use wmall_chain_runtime::mall::{
+    Act, Fulfilment, Line, Order, OrderDetails, OrderNotice, PAGE_SIZE, Query, Step, Units,
+};
 use wmall_mail::Mailbox;
 
 use super::buy::{PlaceArgs, parse_units, place};
-use super::message::{MailboxArgs, load_secret};
+use super::message::{MailboxArgs, load_secret, printable_lines};
 use crate::cmd::chain::prelude::*;
 use crate::cmd::loyalty::merchant::{MerchantOf, parse_point, point};
 
@@ -290,7 +292,14 @@ async fn address(
     secrets: &[AddressSecret],
     through: Through,
 ) -> Outcome {
-    let order = chain.mall_order(id).await?.order;
+    let OrderDetails { order, charges, .. } = chain.order_details(id).await?;
+    if order.delivery.is_none() && charges.is_some_and(|charges| charges.fulfilment != Fulfilment::Shipping) {
+        return Err(Failure::check(
+            "not_found",
+            format!("order {id} is a pick-up or a service, and needs no address"),
+        )
+        .hint("run `wmall order ship` when you hand it over or perform it"));
+    }
     let sealed = match &through {
         Some((service, key)) => Mailbox::new(service, chain, key).address(&order).await?,
         None => context.connect().await?.sealed_address(&order).await?,
@@ -306,7 +315,7 @@ async fn address(
     })?;
     context
         .format
-        .print(&Address { address }, |found| Vec::from_iter(found.address.lines().map(printable)).join("\n"))
+        .print(&Address { address }, |found| Vec::from_iter(printable_lines(&found.address)).join("\n"))
 }
 
 async fn forget(context: &Context, chain: &ChainClient, id: u64, through: Through) -> Outcome {

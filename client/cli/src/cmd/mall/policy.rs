@@ -15,14 +15,14 @@ pub(crate) enum PolicyCommand {
         /// Symbol of the merchant's points, or its address.
         merchant: MerchantOf,
     },
-    /// Add a delivery method, or replace all terms of the one with this name.
+    /// Add a delivery method, or change the given terms of the one with this name.
     #[command(after_help = "wmall mall policy delivery Post --fee 3.50 --free-from 50 --key shop.key")]
     Delivery {
         /// The name that buyers choose.
         name: String,
         /// POINT per order.
-        #[arg(long, value_name = "AMOUNT", value_parser = parse_point, default_value = "0")]
-        fee: u64,
+        #[arg(long, value_name = "AMOUNT", value_parser = parse_point)]
+        fee: Option<u64>,
         /// The price of the goods, after any coupon, from which there is no fee.
         #[arg(long, value_name = "AMOUNT", value_parser = parse_point)]
         free_from: Option<u64>,
@@ -30,13 +30,16 @@ pub(crate) enum PolicyCommand {
         #[arg(long)]
         pickup: bool,
         /// The location whose stock it uses. [default: the main stock]
-        #[arg(long, default_value = "", hide_default_value = true)]
-        location: String,
+        #[arg(long)]
+        location: Option<String>,
+        /// Drop the method's earlier terms.
+        #[arg(long)]
+        reset: bool,
         /// Use it for orders that name no method. Otherwise the oldest method is the default.
         #[arg(long)]
         default: bool,
         /// Remove the method.
-        #[arg(long, conflicts_with_all = ["fee", "free_from", "pickup", "location", "default"])]
+        #[arg(long, conflicts_with_all = ["fee", "free_from", "pickup", "location", "reset", "default"])]
         remove: bool,
         #[command(flatten)]
         acting: Acting,
@@ -89,8 +92,10 @@ async fn show(context: &Context, chain: &ChainClient, merchant: &MerchantOf) -> 
         let terms = chain.purpose(purpose).await?.terms;
         let how = if *is_anonymous { "enrolled in" } else { "that meet" };
         let [issuer, owner] = [terms.issuer, purpose.owner].map(|account| account.address());
+        let values =
+            String::from_iter(terms.requires.iter().flatten().map(|value| format!(", as {value:?}")));
         buyers = format!(
-            "holders certified by {issuer}, {how} the purpose {:?} of {owner}; nobody after {}",
+            "holders certified by {issuer}{values}, {how} the purpose {:?} of {owner}; nobody after {}",
             purpose.name,
             time(terms.until_ms)
         );
@@ -144,23 +149,41 @@ pub(super) async fn run(context: &Context, chain: &ChainClient, command: PolicyC
         Delivery { ref name, remove: true, .. } => {
             remove_from(&mut policy.methods, |method| method.name == *name)?
         }
-        Delivery { ref name, fee, free_from, pickup, ref location, default, .. } => {
+        Delivery { ref name, fee, free_from, pickup, ref location, reset, default, .. } => {
+            let known = policy
+                .methods
+                .iter()
+                .find(|method| method.name == *name && !reset)
+                .cloned()
+                .unwrap_or_default();
             policy.set_method(DeliveryMethod {
                 name: name.clone(),
-                is_pickup: pickup,
-                fee,
-                free_from,
-                location: location.clone(),
+                is_pickup: pickup || known.is_pickup,
+                fee: fee.unwrap_or(known.fee),
+                free_from: free_from.or(known.free_from),
+                location: location.clone().unwrap_or(known.location),
             });
             policy.methods.sort_by_key(|method| default && method.name != *name);
         }
-        Location { ref name, remove: true, .. } => remove_from(&mut policy.locations, |known| known == name)?,
+        Location { ref name, remove: true, .. } => {
+            remove_from(&mut policy.locations, |known| known == name)?;
+            context.confirm(
+                "note: any stock stays there until you run `wmall mall inventory move` or `write-off`",
+            );
+        }
         Location { ref name, .. } if !policy.locations.contains(name) => policy.locations.push(name.clone()),
         Verify { ref purpose, anonymous, .. } => {
+            let pseudonyms = |policy: &Policy| policy.verification.clone().filter(|known| known.is_anonymous);
+            let before = pseudonyms(&policy);
             policy.verification = purpose.clone().map(|name| Verification {
                 purpose: PurposeId { owner: merchant, name },
                 is_anonymous: anonymous,
-            })
+            });
+            if pseudonyms(&policy) != before {
+                context.confirm(
+                    "warning: buyers get new identities, so blocks and limits per buyer start again",
+                );
+            }
         }
         SecondLevel { percent, .. } => policy.second_level_bps = percent,
         Show { .. } | Location { .. } => {}

@@ -25,36 +25,57 @@ pub(crate) struct SaleArgs {
     acting: Acting,
 }
 
+#[derive(Debug, Args)]
+pub(crate) struct CouponArgs {
+    /// What buyers type. Its case does not matter.
+    code: String,
+    /// A percentage of the goods such as 10%, or an amount of POINT.
+    #[arg(long, value_parser = parse_discount)]
+    discount: Option<Discount>,
+    /// The lowest price of the goods.
+    #[arg(long, value_name = "AMOUNT", value_parser = parse_point)]
+    min_total: Option<u64>,
+    /// The first day, or a time such as 2027-11-11T20:00+08:00. Without an offset it is in UTC. [default: now]
+    #[arg(long, value_name = "DAY")]
+    from: Option<Moment>,
+    /// The last day, or the time at which it expires.
+    #[arg(long, value_name = "DAY")]
+    to: Option<Moment>,
+    /// The most orders that can use it.
+    #[arg(long, value_name = "N")]
+    max_uses: Option<u32>,
+    /// The most orders of one buyer.
+    #[arg(long, value_name = "N")]
+    per_buyer: Option<u32>,
+    /// Drop the coupon's earlier terms.
+    #[arg(long)]
+    reset: bool,
+    #[command(flatten)]
+    acting: Acting,
+}
+
+impl CouponArgs {
+    fn apply(&self, known: Option<&Coupon>) -> Option<Coupon> {
+        let known = known.filter(|_| !self.reset);
+        Some(Coupon {
+            code: self.code.clone(),
+            discount: self.discount.or(known.map(|old| old.discount))?,
+            min_total: self.min_total.or(known.map(|old| old.min_total)).unwrap_or(0),
+            from_ms: self.from.map(|from| from.start_ms).or(known.map(|old| old.from_ms)).unwrap_or(0),
+            until_ms: self.to.map(|to| to.end_ms).or(known.map(|old| old.until_ms))?,
+            max_uses: self.max_uses.or(known.and_then(|old| old.max_uses)),
+            per_buyer: self.per_buyer.or(known.and_then(|old| old.per_buyer)),
+        })
+    }
+}
+
 #[derive(Debug, Subcommand)]
 pub(crate) enum CouponCommand {
-    /// Issue a coupon, or replace all terms of the one with this code. Its earlier uses still count.
+    /// Issue a coupon, or change the given terms of the one with this code. Its earlier uses still count.
     #[command(
         after_help = "wmall mall coupon set SPRING --discount 10% --to 2027-03-31 --per-buyer 1 --key shop.key"
     )]
-    Set {
-        /// What buyers type. Its case does not matter.
-        code: String,
-        /// A percentage of the goods such as 10%, or an amount of POINT.
-        #[arg(long, value_parser = parse_discount)]
-        discount: Discount,
-        /// The lowest price of the goods.
-        #[arg(long, value_name = "AMOUNT", value_parser = parse_point, default_value = "0")]
-        min_total: u64,
-        /// The first day, or a time such as 2027-11-11T20:00+08:00. Without an offset it is in UTC. [default: now]
-        #[arg(long, value_name = "DAY")]
-        from: Option<Moment>,
-        /// The last day, or the time at which it expires.
-        #[arg(long, value_name = "DAY")]
-        to: Moment,
-        /// The most orders that can use it.
-        #[arg(long, value_name = "N")]
-        max_uses: Option<u32>,
-        /// The most orders of one buyer.
-        #[arg(long, value_name = "N")]
-        per_buyer: Option<u32>,
-        #[command(flatten)]
-        acting: Acting,
-    },
+    Set(CouponArgs),
     /// Make a coupon expire now. Open orders keep their discounts.
     #[command(after_help = "wmall mall coupon end SPRING --key shop.key")]
     End {
@@ -106,11 +127,15 @@ fn row(IssuedCoupon { coupon, uses, .. }: &IssuedCoupon) -> Vec<String> {
 
 pub(super) async fn coupon(context: &Context, chain: &ChainClient, command: CouponCommand) -> Outcome {
     let (act, acting) = match command {
-        CouponCommand::Set { code, discount, min_total, from, to: until, max_uses, per_buyer, acting } => {
-            let from_ms = from.map_or(0, |from| from.start_ms);
-            let coupon =
-                Coupon { code, discount, min_total, from_ms, until_ms: until.end_ms, max_uses, per_buyer };
-            (Act::SetCoupon { merchant: acting.merchant(chain).await?, coupon }, acting)
+        CouponCommand::Set(args) => {
+            let merchant = args.acting.merchant(chain).await?;
+            let known: Option<IssuedCoupon> =
+                chain.mall(Query::Coupon { merchant, code: args.code.clone() }).await?;
+            let coupon = args.apply(known.map(|known| known.coupon).as_ref()).ok_or_else(|| {
+                Failure::usage("a new coupon needs a discount and a last day")
+                    .hint("give --discount and --to")
+            })?;
+            (Act::SetCoupon { merchant, coupon }, args.acting)
         }
         CouponCommand::End { code, acting } => {
             (Act::EndCoupon { merchant: acting.merchant(chain).await?, code }, acting)

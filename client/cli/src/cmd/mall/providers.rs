@@ -69,7 +69,6 @@ pub(crate) enum ProviderCommand {
     Ls {
         /// Symbol of the merchant's points, or its address.
         merchant: MerchantOf,
-
         /// The provider's address.
         provider: AccountId,
     },
@@ -89,7 +88,6 @@ pub(crate) enum ProviderCommand {
     Show {
         /// Symbol of the merchant's points, or its address.
         merchant: MerchantOf,
-
         #[command(flatten)]
         which: WhichReport,
     },
@@ -126,6 +124,7 @@ async fn show(context: &Context, chain: &ChainClient, member: AccountId, which: 
             point(row.sales),
         ]
     };
+    context.confirm("note: figures are rounded, and groups of fewer than 20 buyers are left out");
     context.format.print(&rows, |all| table(&["category", "product", "units", "sales"], all.iter().map(row)))
 }
 

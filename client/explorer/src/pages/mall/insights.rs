@@ -16,8 +16,9 @@ use crate::pages::path::paged;
 use crate::site::Visit;
 
 fn blocks<T>(found: Recent<T>, show: impl FnOnce(T) -> Result<Vec<Block>>) -> Result<Vec<Block>> {
-    let notice =
-        found.cut_ms.map(|at_ms| Block::Notice(tr!("The activity before {} is left out.", show_time(at_ms))));
+    let notice = found
+        .cut_ms
+        .map(|at_ms| Block::Notice(tr!("The activity before {} UTC is left out.", show_time(at_ms))));
     Ok(notice.into_iter().chain(show(found.result)?).collect())
 }
 

@@ -81,7 +81,7 @@ pub(super) async fn page(visit: &Visit<'_>, query: &Params) -> Result<Document> 
     let forms = [(is_merchant, "share_sales"), (own.is_some(), "set_report_prices")];
     let forms = Vec::from_iter(forms.into_iter().filter(|(is_shown, _)| *is_shown).map(|(_, name)| name));
     let page = start(visit, "Data providers").section("", [
-        Block::text("A provider's report sums the sales of the shops that have opted in. Each row has at least 20 buyers."),
+        Block::text("A provider's report sums the sales of the shops that have opted in. Figures are rounded, and groups of fewer than 20 buyers are left out."),
         Block::table(("providers", "Nothing is listed here."), ["data_provider", "total", "by_category", "by_product"], rows),
         Block::Facts(sharing.map(|provider| ("you_share_with", visit.names.account_cell(&provider))).into_iter().collect()),
         visit.forms(&forms, ""),

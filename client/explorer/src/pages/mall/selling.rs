@@ -41,7 +41,7 @@ pub(super) async fn buyers(visit: &Visit<'_>, policy: &Policy) -> Result<(&'stat
     Ok((
         "sells_to",
         words(tr!(
-            "Buyers that {} has verified, until {}",
+            "Buyers that {} has verified, until {} UTC",
             visit.names.who(&terms.issuer),
             show_time(terms.until_ms)
         )),

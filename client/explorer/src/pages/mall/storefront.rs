@@ -201,7 +201,7 @@ pub(super) async fn product(visit: &Visit<'_>, id: u32, query: &Params) -> Resul
     let variants = offer.variants.iter().zip(pricing).map(|(one, pricing)| {
         let sale = pricing.and_then(|pricing| {
             Some(tr!(
-                "{} after {}",
+                "{} after {} UTC",
                 point(pricing.list_price),
                 wmall_pages::show_time(pricing.sale_at(now_ms())?.until_ms)
             ))

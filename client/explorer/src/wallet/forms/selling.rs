@@ -99,8 +99,11 @@ pub(super) async fn change_conditions(form: &mut Dialog<'_>) -> Step {
         number("second_level", "Second level's percentage of a commission")
             .value(show_amount(policy.second_level_bps.into(), 2)),
     ];
-    let [purpose, is_anonymous, second_level] =
-        form.ask("Change conditions", "Open orders are not affected.", fields)?;
+    let [purpose, is_anonymous, second_level] = form.ask(
+        "Change conditions",
+        "Switching to or from pseudonyms, or changing their purpose, restarts blocks and limits per buyer.",
+        fields,
+    )?;
     let is_anonymous = is_anonymous.get()?;
     policy.verification =
         purpose.optional()?.map(|name| Verification { purpose: PurposeId { owner, name }, is_anonymous });

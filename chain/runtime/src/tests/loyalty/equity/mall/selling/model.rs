@@ -235,12 +235,14 @@ impl Model {
             }
             1 => {
                 let from_ms = self.now + c as u64 * 10 * MINUTE;
+                let is_running =
+                    self.sales[at].is_some_and(|sale| sale.from_ms <= self.now && self.now < sale.until_ms);
                 self.sales[at] = (b > 0).then_some(SalePrice {
                     price: 4001 * b as u64,
                     from_ms,
                     until_ms: from_ms + HOUR,
                 });
-                is_ok = 4001 * b < LIST[at];
+                is_ok = 4001 * b < LIST[at] && !(is_running && b > 0 && c > 0);
                 Mall::SetSales {
                     merchant,
                     markdowns: vec![Markdown { sku: SKUS[at].into(), sale: self.sales[at] }],
