@@ -112,8 +112,8 @@ fn check_exports(scene: &Scene) {
 
     assert_eq!(scene.rows("tables/order_states").iter().filter(|row| row["state"] == "closed").count(), 2);
     scene.fails(shop, &format!("{} --from 999999", export(&all)), "lower --from");
-    cluster.write("damaged/export.json", b"{");
-    scene.fails(shop, &export(&cluster.path("damaged")), "corrupt");
+    cluster.write("whole/export.json", b"{");
+    scene.fails(shop, &export(&whole), "corrupt");
     scene.fails(bob, &export(&cluster.path("stolen")), "role");
     scene.fails(shop, &format!("data export --all --dir {all}"), "role");
     scene.fails(bob, &format!("data export --account {} --dir {tables}", bob.address), "not_empty");

@@ -5,7 +5,7 @@ use super::error::Error;
 use super::market::Market;
 use super::parameters::{DELAY, FEE, MAX_CHANGE, MAX_VALIDITY, SPREAD};
 use super::rate::{FeeMode, PRICES, Posted, RATES, Rate};
-use crate::growth;
+use crate::growth::count_fee;
 use crate::members::{self, Right};
 use crate::modules::prelude::*;
 use crate::point::in_point;
@@ -81,7 +81,7 @@ impl Market {
         context.burn(&seller, self.program.asset, units)?;
         self.post(context, LineKind::PointsSold, value, units)?;
         pay_income(context, &seller, Some(self.program.merchant), value.saturating_sub(point))?;
-        growth::count_fee(context, self.program.merchant, Some(seller), value.saturating_sub(point))?;
+        count_fee(context, self.program.merchant, Some(seller), value.saturating_sub(point))?;
         Ok(Proceeds { point, is_refund: refund.is_some() })
     }
 
@@ -99,7 +99,7 @@ impl Market {
         let buyer = context.sender;
         self.post(context, LineKind::PointsBought, value, units)?;
         pay_income(context, &buyer, Some(self.program.merchant), point.saturating_sub(value))?;
-        growth::count_fee(context, self.program.merchant, Some(buyer), point.saturating_sub(value))?;
+        count_fee(context, self.program.merchant, Some(buyer), point.saturating_sub(value))?;
         points::issue_bought(context, &self.program.merchant, units)?;
         emit(context, NAME, &Event::Bought { asset: self.program.asset, units, point });
         Ok(point)
