@@ -30,7 +30,7 @@ async function buy(phone) {
   await phone.inspect("rewards");
   await phone.tab("Shops");
   await phone.tap("Mug");
-  await phone.sees("10.00 POINT", "12.00 POINT");
+  await phone.sees("10.00 POINT", "12.00 POINT", "Often bought together", "Class");
   await phone.inspect("sale");
   await phone.tap("Add to cart", { quantity: "2" });
   await phone.tap("Check out");
@@ -50,7 +50,7 @@ async function buy(phone) {
 }
 
 async function dispute(phone) {
-  ["accept", "ship"].forEach((step) => as("merchant-1", "order", step, "1"));
+  ["accept", "ship"].forEach((step) => as("merchant-1", "order", step, "6"));
   as("arbiter", "message", "register");
   await phone.tab("Me");
   await phone.tap("From shops, and about your orders.");
@@ -65,14 +65,28 @@ async function dispute(phone) {
   await phone.sees(phone.t("Messages shown: {0}", 2));
   await phone.inspect("thread");
   assert.equal(JSON.parse(as("arbiter", "message", "ls", "--mailbox", explorer))[1].text, QUESTION);
-  as("arbiter", "order", "rule", "1", "--refund", "1", "--reason", "划痕");
+  as("arbiter", "order", "rule", "6", "--refund", "1", "--reason", "划痕");
+}
+
+/** Runs first, because the explorer keeps what it learns at the first view of a product. */
+async function recommend(shop) {
+  for (const order of ["1", "2", "3", "4", "5"]) {
+    const buyer = `buyer-${order}`;
+    wmall("chain", "key", "new", keyOf(buyer));
+    as("merchant-1", "chain", "transfer", addressOf(buyer), "--asset", "POINT", "--amount", "50");
+    as(buyer, "order", "place", "TEA", "MUG", "CLASS");
+    ["accept", "ship"].forEach((step) => as("merchant-1", "order", step, order));
+    as(buyer, "order", "close", order);
+  }
+  await shop.awaits("/mall/products/1", "Often bought together");
+  await shop.sees("Class");
 }
 
 async function readInBothLanguages(shop) {
   const chinese = await User.withWalletIn("zh-CN", ...options);
   const views = ["", "cohorts", "order_funnel", "forecast", "alerts"].map((view) => `/insights?view=${view}`);
   const tabs = ["/selling", "/inventory", "/customers", ...views].map((tab) => home + tab);
-  const pages = [...tabs, "/rewards", "/providers", "/messages", "/messages?order=1", `/messages?with=${addressOf("arbiter")}`, "/orders/1", "/mall/products/1"];
+  const pages = [...tabs, "/rewards", "/providers", "/messages", "/messages?order=6", `/messages?with=${addressOf("arbiter")}`, "/orders/6", "/mall/products/1"];
   const paths = new Set(pages);
   for (const path of paths) {
     assert.equal(await chinese.open(path), 200, path);
@@ -85,9 +99,10 @@ async function readInBothLanguages(shop) {
 
 await run(async () => {
   const [shop, phone] = await Promise.all([User.withWallet(...options), Phone.create("zh-CN")]);
+  await recommend(shop);
   await setUp(shop);
   await buy(phone);
-  await shop.open("/messages?order=1");
+  await shop.open("/messages?order=6");
   await shop.sees(QUESTION);
   await shop.submit("Send the message", { text: "九点以后" });
   await dispute(phone);
