@@ -96,7 +96,9 @@ pub(crate) fn describe(summary: &SnapshotSummary) -> String {
 
 /// Formats one value per line, each after its name.
 pub(crate) fn fields<'a>(all: impl IntoIterator<Item = (&'a str, String)>) -> String {
-    all.into_iter().map(|(name, value)| format!("{name:<11} {}\n", printable(&value))).collect()
+    let all = Vec::from_iter(all);
+    let width = all.iter().map(|(name, _)| name.len()).fold(11, usize::max);
+    all.into_iter().map(|(name, value)| format!("{name:<width$} {}\n", printable(&value))).collect()
 }
 
 /// Returns the JSON name of an enum's variant.
