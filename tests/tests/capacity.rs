@@ -11,6 +11,8 @@ const LONG: Duration = Duration::from_secs(60);
 /// File size, one chunk each. Five fill a segment in any order, so a rebuilt disk fits the same number of
 /// them.
 const FILE: usize = 6 << 20;
+/// Number of files that stop the validators' writes: six segments of 32 MiB and four more files, of 224 MiB.
+const FULL: usize = 34;
 
 fn ratio(cluster: &Cluster) -> (f64, String) {
     let report = cluster.json(&["capacity"]);
@@ -70,15 +72,22 @@ fn the_alarm_is_raised_writes_stop_in_turn_and_deletes_lead_back() {
     assert!(summary.contains("only validators can write"), "{summary}");
     // Validators may write a little longer.
     let mut more = 0;
-    loop {
+    for attempt in 0.. {
+        assert!(attempt < 20, "{} and {more} files are stored: {:?}", files.len(), ratio(&cluster));
         let output = put(&validator, "v");
-        if !output.status.success() {
+        if output.status.success() {
+            more += 1;
+            settled(&cluster, ((files.len() + more) * FILE) as u64);
+        } else {
             let stderr = String::from_utf8_lossy(&output.stderr).to_string();
             assert!(stderr.contains("error[cluster_full]"), "{stderr}");
-            break;
+            if files.len() + more >= FULL {
+                break;
+            }
+            // Nodes learn a level at different times, so one can accept the chunk of an upload that another
+            // rejects. Those pieces count only until they expire.
+            wait_until("staged pieces expire", LONG, || ratio(&cluster).0 < 0.95);
         }
-        more += 1;
-        settled(&cluster, ((files.len() + more) * FILE) as u64);
         std::thread::sleep(Duration::from_millis(1200));
     }
     assert!(more > 0 && ratio(&cluster).0 >= 0.95, "{more} {:?}", ratio(&cluster));

@@ -150,6 +150,10 @@ async fn data_nodes_serve_only_the_holder_of_a_current_grant() {
     cluster.wait_answer(&["user", "grants"], "a new cluster enforces grants", TIMEOUT, |state| {
         state["grants"] == "on"
     });
+    // Each data node learns the setting with its next poll.
+    wait_until("the data nodes enforce grants", TIMEOUT, || {
+        (1..=3).all(|n| cluster.folder().join(format!("nodes/data-{n}/identity/grants-enforced")).exists())
+    });
     let alice = Caller::user(&cluster, "alice", "ours:write").await;
     let mallory = Caller::user(&cluster, "mallory", "theirs:admin").await;
     let content = bytes(1, 300_000);
