@@ -13,7 +13,8 @@ use super::*;
 pub(super) fn duckdb(sql: &str) -> String {
     let python = wmall_tests::repository().join("target/tools/python/bin/python");
     let script = "import duckdb, sys\nfor row in duckdb.execute(sys.argv[1]).fetchall(): print(*row)";
-    output_of(Command::new(python).args(["-c", script, sql]))
+    // A query that takes over two seconds would print a progress bar among the rows.
+    output_of(Command::new(python).args(["-c", script, &format!("SET enable_progress_bar = false; {sql}")]))
 }
 
 fn at_ms(time: &str) -> u64 {
