@@ -118,3 +118,25 @@ pub(crate) fn detect(input: impl Read) -> io::Result<Detected> {
         weigh(&sample, has_utf_8)
     })
 }
+
+/// Decodes a text in UTF-8, in UTF-16, or in a legacy encoding such as GBK.
+///
+/// # Errors
+///
+/// `InvalidData` if it is not text, or too short to tell its legacy encoding.
+pub fn decode_text(bytes: &[u8]) -> io::Result<String> {
+    if let Some(text) = wmall_runtime::text::decode(bytes) {
+        return Ok(text);
+    }
+    let invalid =
+        |cause: &str| io::Error::new(io::ErrorKind::InvalidData, format!("{cause}; save it as UTF-8"));
+    let Detected { encoding, doubt, .. } = detect(bytes)?;
+    let (text, _, is_malformed) = encoding.decode(bytes);
+    if is_malformed || text.contains(|c: char| c.is_control() && !c.is_whitespace()) {
+        return Err(invalid("not a text file"));
+    }
+    match doubt {
+        Some(doubt) => Err(invalid(&format!("the encoding is uncertain: {doubt}"))),
+        None => Ok(text.into()),
+    }
+}

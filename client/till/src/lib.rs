@@ -37,7 +37,7 @@ pub use catalogue::{
     Catalogue, CatalogueColumns, CatalogueTotals, MAX_DESCRIPTION_BYTES, MAX_IMAGE_BYTES, Updated, image_type,
 };
 pub use connector::{Connector, ConnectorOptions, Source};
-pub use encoding::Encoding;
+pub use encoding::{Encoding, decode_text};
 pub use error::{BadRow, BadRows, TillError};
 pub use export::{Export, ExportOptions};
 pub use findings::{Findings, Totals};

@@ -60,6 +60,27 @@ fn an_encoding_is_detected_or_named_as_uncertain() {
 }
 
 #[test]
+fn a_text_in_a_legacy_encoding_is_decoded_exactly_or_rejected() {
+    use encoding_rs::{BIG5, GBK, UTF_8, WINDOWS_1252};
+    for (encoding, address) in [
+        (GBK, "浙江省杭州市西湖区文三路138号\r\n东方大厦5楼 前台收"),
+        (GBK, "广东省深圳市南山区科技园南路12号 3栋2单元501室"),
+        (BIG5, "台北市大安區忠孝東路四段100號5樓，請交給管理員"),
+        (WINDOWS_1252, "Königstraße 5\r\n80331 München"),
+        (UTF_8, "杭州"),
+    ] {
+        let decode = |text| crate::decode_text(&encoding.encode(text).0);
+        assert_eq!(decode(address).unwrap(), address);
+        for (end, _) in address.char_indices() {
+            let start = &address[..end];
+            assert_eq!(decode(start).as_deref().unwrap_or(start), start);
+        }
+    }
+    assert!(crate::decode_text(&GBK.encode("杭州").0).unwrap_err().to_string().contains("uncertain"));
+    assert!(crate::decode_text(b"\x89PNG\r\n\x1a\n\0\0").unwrap_err().to_string().contains("not a text"));
+}
+
+#[test]
 fn a_workbook_gives_the_sales_of_its_csv() {
     let workbook_with = |member: &str, merged: &str| {
         let text = |at, text| format!(r#"<c r="{at}" t="inlineStr"><is><t>{text}</t></is></c>"#);

@@ -137,13 +137,21 @@ pub(crate) struct Sent {
     id: Hex,
 }
 
-/// Reads a short text from a file or stdin. A longer one is rejected when it is sealed.
+/// Reads a message or an address from a file or stdin. Its exact length is checked when it is sealed.
 pub(super) fn read_text(file: &Path) -> Outcome<String> {
-    let read = match file == Path::new("-") {
-        true => std::io::read_to_string(std::io::stdin().take(16 * MAX_TEXT as u64)),
-        false => wmall_runtime::text::read(file),
+    const MAX_BYTES: usize = 16 * MAX_TEXT;
+    let failed = |error| Failure::local(format!("cannot read {}", file.display()), &error);
+    let input: Box<dyn Read> = match file == Path::new("-") {
+        true => Box::new(std::io::stdin()),
+        false => Box::new(std::fs::File::open(file).map_err(failed)?),
     };
-    let text = read.map_err(|error| Failure::local(format!("cannot read {}", file.display()), &error))?;
+    let mut bytes = Vec::new();
+    if input.take(MAX_BYTES as u64).read_to_end(&mut bytes).map_err(failed)? == MAX_BYTES {
+        return Err(
+            Failure::usage(format!("{} is too long", file.display())).hint("name a file with a short text")
+        );
+    }
+    let text = wmall_till::decode_text(&bytes).map_err(failed)?;
     Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
 }
 
