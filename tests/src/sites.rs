@@ -107,11 +107,15 @@ impl Sites {
     pub fn start(&self, node: &str) {
         let (role, site) = node.split_once('-').unwrap();
         let role = if role.ends_with("data") { format!("{role}-node") } else { role.into() };
+        self.spawn(node, site.parse().unwrap(), &format!("--config net/nodes/{node}/{role}.toml {role} run"));
+    }
+
+    fn spawn(&self, node: &str, site: usize, arguments: &str) {
         let log =
             fs::File::options().create(true).append(true).open(self.path(&format!("{node}.log"))).unwrap();
-        let mut command = self.command(&format!("--config net/nodes/{node}/{role}.toml {role} run"));
+        let mut command = self.command(arguments);
         command.stdout(log.try_clone().unwrap()).stderr(log);
-        let child = at(site.parse().unwrap(), || command.spawn()).unwrap();
+        let child = at(site, || command.spawn()).unwrap();
         self.processes.lock().unwrap().insert(node.into(), child);
     }
 
@@ -159,6 +163,22 @@ impl Sites {
         at(site, || wait_until("the gateway listens", LIMIT, || http_get("127.0.0.1:9000", "/").is_ok()));
         let key = ["id", "secret"].map(|field| key[field].as_str().unwrap().to_string());
         S3 { address: "127.0.0.1:9000".into(), key: Some(key.into()), region: "us-east-1" }
+    }
+
+    /// Starts an explorer with the mailbox service, and returns its URL at that site.
+    pub fn start_mailbox(&self, site: usize) -> &'static str {
+        self.run(site, "bucket create mailbox --undelete 0s");
+        self.run(site, "bucket lifecycle set mailbox messages --prefix messages/ --older-than 90d --expire");
+        self.join(site, "--role client --name explorer --scope mailbox:write", "user init --dir explorer");
+        let of_operator = fs::read_to_string(self.path("net/client.toml")).unwrap();
+        self.append("explorer/client.toml", &of_operator[of_operator.find("\n[chain]").unwrap()..]);
+        let run =
+            "--config explorer/client.toml explorer run --mailbox-bucket mailbox --listen 127.0.0.1:7800";
+        self.spawn("explorer", site, run);
+        at(site, || {
+            wait_until("the explorer listens", LIMIT, || http_get("127.0.0.1:7800", "/healthz").is_ok())
+        });
+        "http://127.0.0.1:7800"
     }
 
     fn append(&self, name: &str, text: &str) {

@@ -196,3 +196,31 @@ fn health_warns_about_a_site_that_the_store_cannot_lose() {
     sites.run(1, "pool create single --scheme 1x");
     wait_finding(&sites, OFFICE, "SITE_CRITICAL", "data-2, metadata-2");
 }
+
+#[test]
+#[ignore = "soak: needs root"]
+fn the_mailbox_works_on_the_worst_supported_network() {
+    const SENDERS: usize = 3;
+    let Some(sites) = up(Quality::WORST) else { return };
+    sites.start_chain();
+    let url = sites.start_mailbox(OFFICE);
+    let message = |user: &str, command: &str| {
+        let started = std::time::Instant::now();
+        let output = sites.run(OFFICE, &format!("message {command} --key {user}.key --mailbox {url}"));
+        println!("{}: {:.1?}", command.split(' ').next().unwrap(), started.elapsed());
+        output
+    };
+    let [payer, payee] = ["payer", "payee"].map(|user| sites.key(user).account().address());
+    sites.run(OFFICE, &format!("chain allowance grant {payee} --key payer.key"));
+    sites.run(OFFICE, "message register --key payer.key");
+    sites.run(OFFICE, "message register --key payee.key");
+    message("payee", &format!("follow {payer}"));
+    let text = "茶".repeat(1365);
+    let send = || message("payer", &format!("send --to {payee} {text}"));
+    send();
+    // A shop's staff share its quota, and can write at the same time.
+    std::thread::scope(|scope| (0..SENDERS).for_each(|_| drop(scope.spawn(send))));
+    assert_eq!(message("payee", "ls").matches(&text).count(), 1 + SENDERS);
+    let findings = sites.json(OFFICE, &format!("health --mailbox {url}"));
+    assert!(findings.as_array().unwrap().iter().all(|one| one["code"] != "MAILBOX_FAILING"), "{findings}");
+}

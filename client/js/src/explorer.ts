@@ -8,6 +8,8 @@ import type { Key } from "./keys.js";
 import type { Transport } from "./rpc.js";
 
 const TIMEOUT_MS = 20_000;
+/** The mailbox service takes up to 25 seconds for a call. */
+const MAIL_TIMEOUT_MS = 30_000;
 
 /** What an explorer says about itself. */
 export interface ExplorerConfig {
@@ -91,7 +93,7 @@ export class Explorer implements Transport {
 
   /** Makes a call of the mailbox service. `Mailbox` has a method for each. */
   mail<T>(call: unknown): Promise<T> {
-    const request = { method: "POST", body: JSON.stringify(call), signal: AbortSignal.timeout(TIMEOUT_MS) };
+    const request = { method: "POST", body: JSON.stringify(call), signal: AbortSignal.timeout(MAIL_TIMEOUT_MS) };
     return read(this.fetch(`${this.origin}/app/mail`, request));
   }
 

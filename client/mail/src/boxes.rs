@@ -68,6 +68,12 @@ fn object(name: &str) -> Result<ObjectName> {
     name.parse().map_err(|_| invalid("this is not a position in a list of messages"))
 }
 
+/// Returns the message's id, if the name of a copy ends in `/TIME-ID-CALLER`.
+fn disclosed(name: &ObjectName) -> Option<&str> {
+    let (_, after_time) = name.as_str().rsplit('/').next()?.split_once('-')?;
+    after_time.split_once('-').map(|(id, _)| id)
+}
+
 impl Boxes {
     pub(crate) fn new(store: Client, bucket: BucketName) -> Self {
         Self { store, bucket, locks: std::array::from_fn(|_| Mutex::default()) }
@@ -215,7 +221,15 @@ impl Boxes {
         let oldest_ms = now_ms().saturating_sub(self.lifetime_ms().await?);
         let prefix = folder.prefix(owner);
         let after = after.map(|last| object(&format!("{prefix}{last}"))).transpose()?;
-        let (entries, has_more) = self.store.list(self.bucket.clone(), prefix.clone(), after, PAGE).await?;
+        let (mut entries, has_more) =
+            self.store.list(self.bucket.clone(), prefix.clone(), after, PAGE).await?;
+        // Clients merge the disclosures of a message only within a page, so a page must not end among them.
+        let last_disclosed = entries.last().filter(|_| has_more).and_then(|last| disclosed(&last.name));
+        if last_disclosed.is_some()
+            && let Some(end) = entries.iter().rposition(|entry| disclosed(&entry.name) != last_disclosed)
+        {
+            entries.truncate(end + 1);
+        }
         let last = entries.last().filter(|_| has_more);
         let next = last.and_then(|last| last.name.as_str().strip_prefix(&prefix)).map(Into::into);
         let current = entries.iter().filter(|entry| entry.record.modified_ms > oldest_ms);

@@ -221,30 +221,32 @@ impl MailService {
         if !is_own {
             return Err(denied("the sender or the recipient does not belong to this thread"));
         }
-        // This copy is written last, so a retry finds it only if all others exist.
-        let receipt = Folder::All.name(&from, envelope);
-        if self.boxes.has(&receipt).await? {
+        let copies = |owner: AccountId, other: AccountId| {
+            let thread = order.as_ref().map_or(Thread::With(other), |order| Thread::Order(order.id));
+            let of_staff = order.as_ref().filter(|order| order.merchant == owner).map(|_| Folder::Shop);
+            let folders = [Folder::All, Folder::Thread(thread)].into_iter().chain(of_staff);
+            Vec::from_iter(folders.map(|folder| folder.name(&owner, envelope)))
+        };
+        let received = copies(to, from);
+        let sent = copies(from, to);
+        let exist = try_join_all(received.iter().chain(&sent).map(|name| self.boxes.has(name))).await?;
+        if !exist.contains(&false) {
             return Ok(());
         }
-        if !self.boxes.has(&Folder::All.name(&to, envelope)).await? {
-            if sent_ms.abs_diff(now_ms()) > MAX_SKEW_MS {
-                return Err(invalid("the message's time is more than ten minutes off; seal it again"));
-            }
+        // This also keeps a sender from renewing the copies of a message as they expire.
+        if sent_ms.abs_diff(now_ms()) > MAX_SKEW_MS {
+            return Err(invalid("the message's time is more than ten minutes off; seal it again"));
+        }
+        // Any copy shows that an earlier attempt was admitted.
+        if !exist.contains(&true) {
             self.admit(from, to, order.is_some()).await?;
         }
-        let thread = |other| {
-            Folder::Thread(order.as_ref().map_or(Thread::With(other), |order| Thread::Order(order.id)))
-        };
-        let of_staff = order.as_ref().map(|order| (order.merchant, Folder::Shop));
-        let places = [(to, Folder::All), (to, thread(from)), (from, thread(to))].into_iter().chain(of_staff);
         // The sender must not see a message that the recipient lacks.
-        for party in [to, from] {
-            let own = places.clone().filter(|(owner, _)| *owner == party);
-            let names = Vec::from_iter(own.map(|(owner, folder)| folder.name(&owner, envelope)));
+        for names in [received, sent] {
             try_join_all(names.iter().map(|name| self.boxes.write(name, envelope, Condition::Absent)))
                 .await?;
         }
-        self.boxes.write(&receipt, envelope, Condition::Absent).await.map(drop)
+        Ok(())
     }
 
     /// Applies the recipient's rules and the quotas. A sender that could not otherwise get a reply follows the recipient.

@@ -242,7 +242,14 @@ fn check_quota(scene: &Scene, arbiter: &User) {
         scene.cluster.devnet("kill", "explorer-1", &[]);
         scene.cluster.devnet("start", "explorer-1", &[]);
         mailbox.send(&stored[0]).await.unwrap();
-        assert_eq!(scene.texts(arbiter, "--limit 99").as_array().unwrap().len(), stored.len() + 2);
+        let count = || scene.texts(arbiter, "--limit 99").as_array().unwrap().len();
+        let name = format!("{:016x}-{}", !json!(stored[1])["sent_ms"].as_u64().unwrap(), stored[1].id());
+        scene.cluster.run(&["rm", &format!("mailbox/messages/{}/all/{name}", arbiter.id())]);
+        // The first page now has room for only one of the two disclosures of a message.
+        assert_eq!(count(), stored.len() + 1);
+        // A retry writes the missing copy, although the quota is used up.
+        mailbox.send(&stored[1]).await.unwrap();
+        assert_eq!(count(), stored.len() + 2);
     });
 }
 
