@@ -11,7 +11,8 @@ const LONG: Duration = Duration::from_secs(60);
 /// File size, one chunk each. Five fill a segment in any order, so a rebuilt disk fits the same number of
 /// them.
 const FILE: usize = 6 << 20;
-/// Number of files that stop the validators' writes: six segments of 32 MiB and four more files, of 224 MiB.
+/// Number of stored files at which the ratio passes 0.95 and validators can no longer write. They occupy 216 of a
+/// disk's 224 usable MiB: six full segments of 32 MiB, and four files in the seventh.
 const FULL: usize = 34;
 
 fn ratio(cluster: &Cluster) -> (f64, String) {

@@ -51,6 +51,22 @@ impl Folder {
     pub(crate) fn name(self, owner: &AccountId, envelope: &Envelope) -> String {
         format!("{}{:016x}-{}", self.prefix(owner), !envelope.header.sent_ms, envelope.id())
     }
+
+    /// Returns the object name of the copy that `caller` discloses to an arbiter. It ends in `/TIME-ID-CALLER`.
+    pub(crate) fn disclosed_name(
+        self,
+        arbiter: &AccountId,
+        envelope: &Envelope,
+        caller: AccountId,
+    ) -> String {
+        format!("{}-{caller}", self.name(arbiter, envelope))
+    }
+}
+
+/// Returns the message id in the object name of a disclosed copy, or `None` for any other copy.
+fn disclosed_id(name: &ObjectName) -> Option<&str> {
+    let (_, after_time) = name.as_str().rsplit('/').next()?.split_once('-')?;
+    after_time.split_once('-').map(|(id, _)| id)
 }
 
 pub(crate) struct Boxes {
@@ -66,12 +82,6 @@ fn is_conflict(failed: &ClientError) -> bool {
 
 fn object(name: &str) -> Result<ObjectName> {
     name.parse().map_err(|_| invalid("this is not a position in a list of messages"))
-}
-
-/// Returns the message's id, if the name of a copy ends in `/TIME-ID-CALLER`.
-fn disclosed(name: &ObjectName) -> Option<&str> {
-    let (_, after_time) = name.as_str().rsplit('/').next()?.split_once('-')?;
-    after_time.split_once('-').map(|(id, _)| id)
 }
 
 impl Boxes {
@@ -224,9 +234,9 @@ impl Boxes {
         let (mut entries, has_more) =
             self.store.list(self.bucket.clone(), prefix.clone(), after, PAGE).await?;
         // Clients merge the disclosures of a message only within a page, so a page must not end among them.
-        let last_disclosed = entries.last().filter(|_| has_more).and_then(|last| disclosed(&last.name));
+        let last_disclosed = entries.last().filter(|_| has_more).and_then(|last| disclosed_id(&last.name));
         if last_disclosed.is_some()
-            && let Some(end) = entries.iter().rposition(|entry| disclosed(&entry.name) != last_disclosed)
+            && let Some(end) = entries.iter().rposition(|entry| disclosed_id(&entry.name) != last_disclosed)
         {
             entries.truncate(end + 1);
         }

@@ -323,7 +323,7 @@ impl MailService {
         self.boxes.spend(format!("{party}-disclosures"), MEMBER_QUOTA).await?;
         for folder in [thread, Folder::All] {
             self.boxes
-                .write(&format!("{}-{caller}", folder.name(&arbiter, envelope)), envelope, Condition::None)
+                .write(&folder.disclosed_name(&arbiter, envelope, caller), envelope, Condition::None)
                 .await?;
         }
         Ok(())

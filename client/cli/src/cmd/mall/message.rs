@@ -1,11 +1,10 @@
 //! `wmall message`.
 
-use std::io::Read;
-
 use wmall_chain_api::AddressSecret;
 use wmall_mail::{Letter, Letters, MAX_TEXT, Mailbox, Relation, ServiceUrl, Thread};
 
 use crate::cmd::chain::prelude::*;
+use crate::cmd::files::read_at_most;
 use crate::cmd::loyalty::merchant::{MerchantOf, merchant_of};
 
 #[derive(Debug, Args)]
@@ -137,21 +136,12 @@ pub(crate) struct Sent {
     id: Hex,
 }
 
-/// Reads a message or an address from a file or stdin. Its exact length is checked when it is sealed.
+/// Reads a message or an address from a file or stdin. The file must be smaller than 64 KiB; the SDK checks the
+/// length of the decoded text.
 pub(super) fn read_text(file: &Path) -> Outcome<String> {
-    const MAX_BYTES: usize = 16 * MAX_TEXT;
-    let failed = |error| Failure::local(format!("cannot read {}", file.display()), &error);
-    let input: Box<dyn Read> = match file == Path::new("-") {
-        true => Box::new(std::io::stdin()),
-        false => Box::new(std::fs::File::open(file).map_err(failed)?),
-    };
-    let mut bytes = Vec::new();
-    if input.take(MAX_BYTES as u64).read_to_end(&mut bytes).map_err(failed)? == MAX_BYTES {
-        return Err(
-            Failure::usage(format!("{} is too long", file.display())).hint("name a file with a short text")
-        );
-    }
-    let text = wmall_till::decode_text(&bytes).map_err(failed)?;
+    let bytes = read_at_most(file, 16 * MAX_TEXT as u64 - 1)?;
+    let text = wmall_till::decode_text(&bytes)
+        .map_err(|error| Failure::local(format!("cannot read {}", file.display()), &error))?;
     Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
 }
 
