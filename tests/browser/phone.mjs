@@ -28,8 +28,8 @@ function camera() {
 export class Phone {
   taps = 0;
 
-  static async create(locale, { hasPasskey = false, clockOffset = 0 } = {}) {
-    const context = await browser.newContext({ locale, viewport: { width: 360, height: 740 }, deviceScaleFactor: 2, isMobile: true, hasTouch: true, timezoneId: "Asia/Shanghai", reducedMotion: "reduce" });
+  static async create(locale, { hasPasskey = false, clockOffset = 0, storageState } = {}) {
+    const context = await browser.newContext({ locale, storageState, viewport: { width: 360, height: 740 }, deviceScaleFactor: 2, isMobile: true, hasTouch: true, timezoneId: "Asia/Shanghai", reducedMotion: "reduce" });
     const page = await context.newPage();
     page.setDefaultTimeout(120_000);
     page.on("pageerror", (error) => problems.push(error.stack));

@@ -13,6 +13,7 @@ use crate::{Cluster, ClusterPermit, repository};
 pub const FORMAT_1: &str = "2de30fd";
 pub const FORMAT_2: &str = "11ddd0a";
 pub const V0_2_0: &str = "929e7272";
+pub const V0_3_0: &str = "90a1761a";
 
 /// Builds a release with `tests/older.sh` if necessary, and returns its directory. Reports the test as skipped if the
 /// checkout has no history.

@@ -8,7 +8,7 @@ mod commerce;
 mod contracts;
 mod equity;
 mod evm;
-mod explorer;
+pub(crate) mod explorer;
 mod full_disk;
 mod insights;
 mod load;

@@ -2,6 +2,7 @@
 //! fixtures.
 
 #[allow(dead_code, deprecated, unused_imports)]
+#[rustfmt::skip]
 #[path = "../releases/format_1"]
 mod format_1 {
     mod calls;
@@ -9,6 +10,7 @@ mod format_1 {
     pub mod program;
 }
 #[allow(dead_code, deprecated, unused_imports)]
+#[rustfmt::skip]
 #[path = "../releases/format_2"]
 mod format_2 {
     mod calls;
@@ -17,13 +19,21 @@ mod format_2 {
     pub mod program;
 }
 #[allow(dead_code, deprecated)]
+#[rustfmt::skip]
 #[path = "../releases/v0_2_0"]
 mod v0_2_0 {
     pub mod program;
 }
+#[allow(dead_code, deprecated)]
+#[rustfmt::skip]
+#[path = "../releases/v0_3_0"]
+mod v0_3_0 {
+    pub mod program;
+}
 
 mod clients;
-mod data;
+mod data_0_2_0;
+mod data_0_3_0;
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -118,11 +128,17 @@ fn upgrade_to(cluster: &Cluster, protocol: u16) {
     wait_for_protocol(cluster, protocol);
 }
 
-/// Raises the feature level, once every restarted process has reported its release.
-fn finalize(cluster: &Cluster) {
+/// Raises the feature level and the protocol to the newest, from a chain that runs `protocol`.
+fn upgrade_from(cluster: &Cluster, protocol: u16) {
+    // Every restarted process must first report its release.
     wait_until("the upgrade is finalized", LONG, || {
         wmall(&["--config", &cluster.config(), "upgrade", "finalize"]).status.success()
     });
+
+    wait_for_protocol(cluster, protocol);
+    for next in protocol + 1..=NEWEST_PROTOCOL {
+        upgrade_to(cluster, next);
+    }
 }
 
 /// Asserts that `offered` has every line of a file in `tests/releases/`.
@@ -170,7 +186,7 @@ fn nothing_that_a_release_offered_has_disappeared() {
     if let Ok(file) = std::env::var("WMALL_RECORD") {
         return fs::write(file, offered.into_iter().map(|line| line + "\n").collect::<String>()).unwrap();
     }
-    for release in ["format_1", "format_2", "v0_2_0"] {
+    for release in ["format_1", "format_2", "v0_2_0", "v0_3_0"] {
         assert_offers(&offered, &format!("{release}/surface.txt"));
     }
 }

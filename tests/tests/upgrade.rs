@@ -1,7 +1,8 @@
 //! Tests upgrade and rollback under load, with two releases running side by side, and that an earlier release
 //! can no longer run once the feature level has been raised.
 //!
-//! A test binary poses as the earlier release. `make soak` repeats the test with the real ones.
+//! One test uses the real binary of the last release, and `make soak` those of the older ones. In
+//! another, nodes pose as a release that knows only the first feature level.
 
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -11,7 +12,7 @@ use std::time::Duration;
 use serde_json::Value;
 use wmall_runtime::human;
 use wmall_tests::chain::ChainUsers;
-use wmall_tests::fixture::{FORMAT_2, V0_2_0, built_release};
+use wmall_tests::fixture::{FORMAT_2, V0_2_0, V0_3_0, built_release};
 use wmall_tests::status::{self, is_at_rest};
 use wmall_tests::{Cluster, bytes, role_of, wait_until, wmall};
 
@@ -153,11 +154,11 @@ fn drop_units(path: &Path) {
 }
 
 /// The real binary of an earlier release takes over each node's data directory, until it runs all nodes. The
-/// cluster is then upgraded as an operator would, rolled back, upgraded again and finalized.
-fn roll_back_and_forth(release: &Path, cluster: &Cluster, goes_on: &dyn Fn()) {
+/// cluster is then upgraded as an operator would. After `cycles` of that, the upgrade is finalized.
+fn roll_back_and_forth(release: &Path, cycles: u32, cluster: &Cluster, goes_on: &dyn Fn()) {
     let program = release.join("wmall");
     let nodes = cluster.nodes();
-    for _ in 0..2 {
+    for _ in 0..cycles {
         let mut older = Vec::new();
         for node in &nodes {
             cluster.devnet("stop", node, &[]);
@@ -176,16 +177,24 @@ fn roll_back_and_forth(release: &Path, cluster: &Cluster, goes_on: &dyn Fn()) {
 }
 
 #[test]
-#[ignore = "soak: builds an earlier release"]
-fn a_cluster_of_0_2_0_is_upgraded_under_load() {
-    let Some(release) = built_release(V0_2_0) else { return };
-    let rules = ["--feature-level", "6", "--protocol", "3"];
-    under_load(rules, |cluster, goes_on| roll_back_and_forth(&release, cluster, goes_on));
+#[ignore = "test-all: builds the last release"]
+fn last_release_is_rolled_back_and_upgraded_under_load() {
+    let Some(release) = built_release(V0_3_0) else { return };
+    let rules = ["--feature-level", "7", "--protocol", "4"];
+    under_load(rules, |cluster, goes_on| roll_back_and_forth(&release, 1, cluster, goes_on));
 }
 
 #[test]
-#[ignore = "soak: too long for CI; builds an earlier release"]
-fn a_cluster_of_format_2_is_upgraded_under_load() {
+#[ignore = "soak: builds an older release"]
+fn soak_cluster_of_0_2_0_is_upgraded_under_load() {
+    let Some(release) = built_release(V0_2_0) else { return };
+    let rules = ["--feature-level", "6", "--protocol", "3"];
+    under_load(rules, |cluster, goes_on| roll_back_and_forth(&release, 2, cluster, goes_on));
+}
+
+#[test]
+#[ignore = "soak: builds an older release"]
+fn soak_cluster_of_format_2_is_upgraded_under_load() {
     let Some(release) = built_release(FORMAT_2) else { return };
     under_load(FIRST_RULES, |cluster, goes_on| {
         drop_units(&cluster.folder().join("genesis/chain.toml"));
@@ -196,7 +205,7 @@ fn a_cluster_of_format_2_is_upgraded_under_load() {
             table.get_mut("dashboard").and_then(|section| section.as_table_mut()?.remove("store"));
             std::fs::write(config, table.to_string()).unwrap();
         }
-        roll_back_and_forth(&release, cluster, goes_on);
+        roll_back_and_forth(&release, 2, cluster, goes_on);
     });
 }
 

@@ -5,7 +5,7 @@ use super::*;
 /// A key file with the two forms of its account.
 pub(crate) struct User {
     pub(crate) key: String,
-    pub(super) address: String,
+    pub(crate) address: String,
     pub(super) public_key: String,
 }
 
@@ -30,7 +30,7 @@ impl User {
         Self::of(cluster, cluster.folder().join(format!("accounts/{name}.key")).display().to_string())
     }
 
-    pub(super) fn of(cluster: &Cluster, key: String) -> Self {
+    pub(crate) fn of(cluster: &Cluster, key: String) -> Self {
         let shown = cluster.run(&["chain", "key", "show", &key]);
         let word = |start| shown.split_whitespace().find(|word| word.starts_with(start)).unwrap().to_string();
         Self { address: word("wmall1"), public_key: word("wmallpk1"), key }
@@ -41,7 +41,7 @@ impl User {
     }
 
     /// Runs a command with this user's key, and waits until queries see its result.
-    pub(super) fn sends(&self, cluster: &Cluster, args: &[&str]) -> Value {
+    pub(crate) fn sends(&self, cluster: &Cluster, args: &[&str]) -> Value {
         let done = cluster.json(&[args, &["--key", &self.key]].concat());
         wait_for_receipt(cluster, &done);
         done
@@ -52,7 +52,7 @@ impl User {
         cluster.fails(&[args, &["--key", &self.key]].concat()).stderr
     }
 
-    pub(super) fn balance(&self, cluster: &Cluster, asset: u64) -> u64 {
+    pub(crate) fn balance(&self, cluster: &Cluster, asset: u64) -> u64 {
         let account = cluster.json(&["chain", "account", &self.address]);
         let holding = account["holdings"].as_array().unwrap().iter().find(|held| held["asset"] == asset);
         holding.map_or(0, |held| held["balance"].as_u64().unwrap())

@@ -270,7 +270,7 @@ fn a_console_and_a_phone_use_promotions_and_messages() {
     in_browser(&super::commerce::Scene::new().cluster, "commerce");
 }
 
-fn in_browser(cluster: &Cluster, script: &str) {
+pub(crate) fn in_browser(cluster: &Cluster, script: &str) {
     let output = std::process::Command::new("node")
         .arg(wmall_tests::repository().join(format!("tests/browser/{script}.mjs")))
         .args([wmall_tests::binary(), cluster.folder()])

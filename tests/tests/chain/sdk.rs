@@ -42,6 +42,7 @@ impl<'a> Installed<'a> {
         let tools = repository.join("target/tools/python/bin");
         let node_tools = repository.join("client/js/node_modules/.bin");
         assert!(tools.exists(), "run `make sdk-tools`");
+        let explorer = std::fs::read_to_string(self.cluster.path("net/explorer.url"));
         let output = Command::new("bash")
             .args(["-ec", script])
             .current_dir(&self.directory)
@@ -49,6 +50,7 @@ impl<'a> Installed<'a> {
                 "PATH",
                 format!("{}:{}:{}", tools.display(), node_tools.display(), std::env::var("PATH").unwrap()),
             )
+            .envs(explorer.iter().map(|url| ("WMALL_MAILBOX", url.trim())))
             .env("PYTHONPATH", "python")
             .env("REPOSITORY", repository)
             .env(
@@ -162,7 +164,7 @@ fn a_shop_and_its_buyer_use_both_packages_and_duckdb() {
     let scene = super::commerce::Scene::new();
     let cluster = &scene.cluster;
     let mut script =
-        format!("export WMALL_MAILBOX={} WMALL_CA={}", scene.url, cluster.path("net/rpc/rpc.pem"));
+        format!("export WMALL_CA={}", cluster.path("net/rpc/rpc.pem"));
     for (name, user) in [("SHOP", &scene.shop), ("BUYER", &scene.alice)] {
         let token = cluster.signer_config(&["--key", &user.key]).replace("client.toml", "rpc.token");
         script += &format!(" {name}_KEY={} {name}_TOKEN=$(cat {token})", user.key);

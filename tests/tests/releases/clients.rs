@@ -1,10 +1,9 @@
-//! Runs the programs of release 0.2.0: with the current clients, and with the real clients of that release against a
-//! new and an upgraded cluster and chain.
+//! Runs the programs of the releases: with the current clients, and with a release's real clients
+//! against a new and an upgraded cluster and chain.
 
-use std::path::PathBuf;
 use std::process::Command;
 
-use wmall_tests::fixture::{V0_2_0, built_release};
+use wmall_tests::fixture::{V0_2_0, V0_3_0, built_release};
 use wmall_tests::{binary, repository};
 
 use super::*;
@@ -13,35 +12,75 @@ use crate::chain::sdk::Installed;
 const OPTIONS: &str =
     "--metadata 1 --data 3 --pgs 16 --validators 4 --segment-blocks 20 --merchants 2 --equity";
 
+struct Release {
+    commit: &'static str,
+    protocol: u16,
+    /// The directories in `tests/releases/` whose programs its clients run, in that order.
+    programs: &'static [&'static str],
+    /// The options of a devnet that those programs need, beyond [`OPTIONS`].
+    options: &'static [&'static str],
+}
+
+const RELEASE_0_2_0: Release = Release { commit: V0_2_0, protocol: 3, programs: &["v0_2_0"], options: &[] };
+const LAST: Release = Release { commit: V0_3_0, protocol: 4, programs: &["v0_2_0", "v0_3_0"], options: &["--explorer"] };
+
 fn succeeds(command: &mut Command) {
     let output = command.output().unwrap();
     let text = [output.stdout, output.stderr].concat();
     assert!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&text));
 }
 
-fn run_script(cluster: &Cluster, wmall: PathBuf, name: &str) {
-    let directory = tempfile::tempdir().unwrap();
-    let script = release_file("v0_2_0/program.sh");
-    succeeds(Command::new(script).arg(wmall).arg(cluster.folder()).arg(name).current_dir(&directory));
-}
+impl Release {
+    fn start_cluster(&self, wmall: &Path) -> Cluster {
+        Cluster::up_by(wmall, &[], &[&words(OPTIONS), self.options].concat())
+    }
 
-fn run_python_and_typescript(installed: &Installed<'_>, name: &str) {
-    installed.shell(&format!(
-        r#"cp "$REPOSITORY"/tests/releases/v0_2_0/program.* .
-           python program.py {name}
-           tsc --strict --skipLibCheck --module nodenext --typeRoots "$REPOSITORY/client/js/node_modules/@types" program.ts
-           node program.js {name}"#
-    ));
-}
+    fn run_scripts(&self, cluster: &Cluster, wmall: &Path, name: &str) {
+        let directory = tempfile::tempdir().unwrap();
+        for program in self.programs {
+            let script = release_file(program).join("program.sh");
+            succeeds(Command::new(script).arg(wmall).arg(cluster.folder()).arg(name).current_dir(&directory));
+        }
+    }
 
-/// Asserts that the cluster and the chain run the newest rules, and then uses all four clients of the release.
-fn run_real_clients(cluster: &Cluster, release: &Path) {
-    assert_eq!(cluster.json(&["upgrade", "status"])["feature_level"], wmall_proto::release::LEVELS.len());
-    wait_for_protocol(cluster, NEWEST_PROTOCOL);
-    run_script(cluster, release.join("wmall"), "released");
-    succeeds(Command::new(release.join("program")).arg(cluster.folder()).arg("released"));
-    run_python_and_typescript(&Installed::from_source(cluster, &release.join("source")), "released");
-    both_releases_share_private_data(cluster, release);
+    fn run_python_and_typescript(&self, installed: &Installed<'_>, name: &str) {
+        for program in self.programs {
+            installed.shell(&format!(
+                r#"cp "$REPOSITORY"/tests/releases/{program}/program.* .
+                   python program.py {name}
+                   tsc --strict --skipLibCheck --module nodenext --typeRoots "$REPOSITORY/client/js/node_modules/@types" program.ts
+                   node program.js {name}"#
+            ));
+        }
+    }
+
+    /// Asserts that the cluster and the chain run the newest rules, and then uses all four clients
+    /// of the release.
+    fn run_real_clients(&self, cluster: &Cluster) {
+        let Some(built) = built_release(self.commit) else { return };
+        assert_eq!(cluster.json(&["upgrade", "status"])["feature_level"], wmall_proto::release::LEVELS.len());
+        wait_for_protocol(cluster, NEWEST_PROTOCOL);
+
+        self.run_scripts(cluster, &built.join("wmall"), "released");
+        for program in self.programs {
+            succeeds(Command::new(built.join(program)).arg(cluster.folder()).arg("released"));
+        }
+        self.run_python_and_typescript(&Installed::from_source(cluster, &built.join("source")), "released");
+        both_releases_share_private_data(cluster, &built);
+    }
+
+    fn run_real_clients_across_an_upgrade(&self) {
+        let Some(built) = built_release(self.commit) else { return };
+        let cluster = &self.start_cluster(&built.join("wmall"));
+        self.run_scripts(cluster, &built.join("wmall"), "before");
+
+        for node in cluster.nodes() {
+            cluster.devnet("stop", &node, &[]);
+            cluster.devnet("start", &node, &[]);
+        }
+        upgrade_from(cluster, self.protocol);
+        self.run_real_clients(cluster);
+    }
 }
 
 fn both_releases_share_private_data(cluster: &Cluster, release: &Path) {
@@ -66,39 +105,41 @@ fn both_releases_share_private_data(cluster: &Cluster, release: &Path) {
 
 #[test]
 #[ignore = "test-all: needs Python and Node.js"]
-fn programs_and_clients_of_0_2_0_work_on_a_new_chain() {
-    let cluster = &Cluster::up_with(&words(OPTIONS));
-    run_script(cluster, binary(), "current");
-    tokio::runtime::Runtime::new().unwrap().block_on(v0_2_0::program::run(&cluster.folder(), "current"));
+fn released_programs_and_clients_work_on_a_new_chain() {
+    let cluster = &LAST.start_cluster(&binary());
+    LAST.run_scripts(cluster, &binary(), "current");
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    runtime.block_on(v0_2_0::program::run(&cluster.folder(), "current"));
+    runtime.block_on(v0_3_0::program::run(&cluster.folder(), "current"));
     let installed = Installed::from_source(cluster, repository());
-    run_python_and_typescript(&installed, "current");
+    LAST.run_python_and_typescript(&installed, "current");
+
     let names = installed
         .shell(r#"python "$REPOSITORY/tests/compat/python_names.py"; node "$REPOSITORY/tests/compat/typescript_names.mjs""#);
-    assert_offers(&names.lines().map(String::from).collect(), "v0_2_0/sdk-names.txt");
-
-    if let Some(release) = built_release(V0_2_0) {
-        run_real_clients(cluster, &release);
+    let names = names.lines().map(String::from).collect();
+    for release in LAST.programs {
+        assert_offers(&names, &format!("{release}/sdk-names.txt"));
     }
+
+    LAST.run_real_clients(cluster);
 }
 
 #[test]
 #[ignore = "test-all: needs Python and Node.js"]
-fn clients_of_0_2_0_work_after_their_chain_is_upgraded() {
-    let Some(release) = built_release(V0_2_0) else { return };
-    let cluster = &Cluster::up_by(&release.join("wmall"), &[], &words(OPTIONS));
-    run_script(cluster, release.join("wmall"), "before");
-    for node in cluster.nodes() {
-        cluster.devnet("stop", &node, &[]);
-        cluster.devnet("start", &node, &[]);
-    }
-    finalize(cluster);
-    (4..=NEWEST_PROTOCOL).for_each(|protocol| upgrade_to(cluster, protocol));
-    run_real_clients(cluster, &release);
+fn released_clients_work_after_their_chain_is_upgraded() {
+    LAST.run_real_clients_across_an_upgrade();
 }
 
 #[test]
-#[ignore = "test-all: builds an earlier release"]
-fn health_reports_a_validator_of_0_2_0_on_a_new_chain() {
+#[ignore = "soak: builds an older release"]
+fn soak_clients_of_0_2_0_work_on_a_new_and_an_upgraded_chain() {
+    RELEASE_0_2_0.run_real_clients(&RELEASE_0_2_0.start_cluster(&binary()));
+    RELEASE_0_2_0.run_real_clients_across_an_upgrade();
+}
+
+#[test]
+#[ignore = "soak: builds an older release"]
+fn soak_health_reports_a_validator_of_0_2_0_on_a_new_chain() {
     let Some(release) = built_release(V0_2_0) else { return };
     let cluster =
         &Cluster::up_with(&words("--metadata 1 --data 1 --scheme 1x --validators 4 --segment-blocks 0"));

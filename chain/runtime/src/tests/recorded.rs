@@ -18,9 +18,10 @@ use super::*;
 use crate::framework::registry::Registry;
 
 /// The BLAKE3 hash of each released protocol's file. These files never change.
-const RELEASED: [(u16, &str); 2] = [
+const RELEASED: [(u16, &str); 3] = [
     (2, "3b9828183bfa02e4bfdeacd9df0c1816b42f160ab5d99296a557bc8515ffd949"),
     (3, "076c085ca251f661bef7778d396d41e2a803c7c0b66550661f54fba1ed265149"),
+    (4, "f567472487814e8a7f11dad1ecf303dc2795a543814f978ba2a0e162ff5a5c49"),
 ];
 /// A case that needs more blocks than this is left out, which keeps a file below 1 MiB.
 const MAX_BYTES_PER_CASE: usize = 24_000;

@@ -76,18 +76,21 @@ fn drain_the_connector_queue(cluster: &Cluster) {
     wait_until("both queued sales are recorded", LONG, || card(cluster, &shop, "7") == (5 + 3, 0));
 }
 
-#[test]
-fn a_cluster_of_0_2_0_is_read_upgraded_extended_and_restored() {
-    let Restored { cluster, .. } = &Restored::start("v0_2_0");
-    read_and_extend_the_store(cluster);
-    read_and_extend_the_chain(cluster);
-    wait_for_protocol(cluster, 3);
-    finalize(cluster);
-    (4..=NEWEST_PROTOCOL).for_each(|protocol| upgrade_to(cluster, protocol));
+pub(super) fn read_and_extend(cluster: &Cluster) {
     read_attributes_and_complete_the_upload(cluster);
     read_and_extend_private_data(cluster);
     unlock_the_keystore(cluster);
     drain_the_connector_queue(cluster);
     rebuild_and_extend_the_channel(cluster);
+}
+
+#[test]
+fn cluster_is_read_upgraded_extended_and_restored() {
+    let Restored { cluster, .. } = &Restored::start("v0_2_0");
+    read_and_extend_the_store(cluster);
+    read_and_extend_the_chain(cluster);
+
+    upgrade_from(cluster, 3);
+    read_and_extend(cluster);
     restore_the_backup(cluster);
 }

@@ -1,0 +1,195 @@
+//! Opens the kinds of data that release 0.3.0 added. `tests/releases/v0_3_0/record.sh` shows how
+//! they were written.
+
+use std::process::Command;
+
+use serde_json::json;
+use wmall_tests::anvil::{self, Running};
+use wmall_tests::binary;
+use wmall_tests::s3::S3;
+
+use super::*;
+use crate::chain::assets::assert_says;
+use crate::chain::explorer::in_browser;
+
+const PROTOCOL: u16 = 4;
+/// The ids of two assets.
+const POINT: u64 = 1;
+const TEA: u64 = 2;
+
+fn saved_user(cluster: &Cluster, name: &str) -> User {
+    User::of(cluster, saved(cluster, &format!("{name}.key")))
+}
+
+fn assert_versions_and_locks(cluster: &Cluster) {
+    let ids = |list: Value| -> Vec<String> {
+        let versions = list.as_array().unwrap().iter();
+        versions
+            .map(|entry| entry["version"].as_str().unwrap().into())
+            .collect()
+    };
+    let recorded = ids(saved_text(cluster, "versions.json").parse().unwrap());
+    assert_eq!(ids(cluster.json(&words("ls vault --versions"))), recorded);
+
+    let s3 = S3::of(cluster, "gateway-1");
+    let held = format!("/vault/a?versionId={}", recorded[1]);
+    let retained = format!("/vault/a?versionId={}", recorded[2]);
+    s3.call("GET /vault/a").is(404);
+    for (version, content) in [(&held, numbers(300)), (&retained, numbers(3000))] {
+        s3.call(&format!("DELETE {version}"))
+            .fails(403, "AccessDenied");
+        assert_eq!(s3.call(&format!("GET {version}")).is(200).body, content);
+    }
+    assert_eq!(
+        s3.call(&format!("GET {retained}&tagging")).all("Value"),
+        ["上海"]
+    );
+}
+
+fn read_the_moved_bucket_and_continue_its_mirror(cluster: &Cluster) {
+    assert_eq!(
+        cluster.json(&words("file show moved/first"))["pool"],
+        "rs-2-1"
+    );
+    assert_says(&cluster.run(&words("bucket lifecycle ls moved")), "logs/");
+    cluster.wait_answer(&["health"], "the registered mirror lags", LONG, |health| {
+        health.to_string().contains("MIRROR_BEHIND")
+    });
+
+    cluster.put(&saved(cluster, "content"), &["moved/second"]);
+    let output = Command::new(binary())
+        .args(words("-o json mirror moved copy"))
+        .env("WMALL_CONFIG", cluster.config())
+        .env("CACHE_DIRECTORY", saved(cluster, "cache"))
+        .output()
+        .unwrap();
+    let pass: Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!([&pass["copied"], &pass["unchanged"]], [1, 1]);
+
+    for (name, last) in [
+        ("moved/first", 700),
+        ("copy/first", 700),
+        ("copy/second", 3000),
+    ] {
+        cluster.assert_content(name, &numbers(last));
+    }
+}
+
+fn read_and_answer_the_message(cluster: &Cluster) {
+    let url = fs::read_to_string(cluster.path("net/explorer.url")).unwrap();
+    let shop = User::of_devnet(cluster, "merchant-1");
+    let buyer = saved_user(cluster, "buyer");
+    let message = |user: &User, command: &str| {
+        cluster.json(&words(&format!(
+            "message {command} --mailbox {} --key {}",
+            url.trim(),
+            user.key
+        )))
+    };
+
+    let letter = &message(&shop, "ls")[0];
+    assert_eq!(letter["text"], "有蓝色的吗?");
+    assert_eq!(letter["is_verified"], true);
+    assert_eq!(message(&shop, "followers"), json!([buyer.address]));
+
+    message(&shop, &format!("send --to {} Yes", buyer.address));
+    assert_eq!(message(&buyer, "ls")[0]["text"], "Yes");
+}
+
+fn complete_the_stamp_card(cluster: &Cluster) {
+    let buyer = saved_user(cluster, "buyer");
+    buyer.sends(cluster, &words("contract call 1 buy --pay 5"));
+    assert_eq!(buyer.balance(cluster, TEA), 20);
+}
+
+/// A migration never takes a right from a key.
+fn use_each_staff_right(cluster: &Cluster) {
+    let award = format!(
+        "points award --to {} --points 1 --reference staff",
+        saved_text(cluster, "payee.account")
+    );
+    for (right, command) in [
+        ("till", award.as_str()),
+        ("finance", "settlement withdraw --amount 1"),
+        ("rates", "exchange rate 0.0101"),
+    ] {
+        saved_user(cluster, right).sends(cluster, &words(&format!("{command} --merchant TEA")));
+    }
+}
+
+/// The gateway credits the waiting deposit and makes the open payout, and repeats nothing.
+fn drain_the_evm_queues(cluster: &Cluster) {
+    let (_anvil, url) = anvil::start();
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let node = wmall_evm::Node::new(&url, false).unwrap();
+    let rpc = |method, params| -> Value { runtime.block_on(node.request(method, params)).unwrap() };
+    rpc(
+        "anvil_loadState",
+        json!([saved_text(cluster, "anvil.state")]),
+    );
+    cluster.write("coins/rpc.url", url.as_bytes());
+
+    let command = format!(
+        "--config {} evm gateway run",
+        cluster.path("coins/evm.toml")
+    );
+    let _gateway = Running(
+        Command::new(binary())
+            .args(words(&command))
+            .spawn()
+            .unwrap(),
+    );
+    wait_until("both queues are empty", LONG, || {
+        rpc("anvil_mine", json!([1]));
+        let queue: Value = fs::read_to_string(cluster.path("coins/queue.json"))
+            .unwrap()
+            .parse()
+            .unwrap();
+        queue["deposits"] == json!({ "next": 2, "open": [] })
+            && queue["payouts"] == json!({ "next": 1, "open": [] })
+    });
+
+    let balance_of_payee = json!({
+        "to": saved_text(cluster, "coin.address"),
+        "data": format!("0x70a08231{:0>64}", "1".repeat(40)),
+    });
+    let ten_coins = format!("{:#066x}", 10_u128.pow(19));
+    assert_eq!(
+        rpc("eth_call", json!([balance_of_payee, "latest"])),
+        ten_coins
+    );
+    let depositor = saved_user(cluster, "depositor");
+    wait_until(
+        "150 POINT are credited, less 10 and their fee",
+        LONG,
+        || depositor.balance(cluster, POINT) == 1_399_900,
+    );
+}
+
+#[test]
+fn cluster_is_read_upgraded_extended_and_restored() {
+    let Restored { cluster, .. } = &Restored::start("v0_3_0");
+    read_and_extend_the_store(cluster);
+    read_and_extend_the_chain(cluster);
+
+    upgrade_from(cluster, PROTOCOL);
+    data_0_2_0::read_and_extend(cluster);
+    assert_versions_and_locks(cluster);
+    read_the_moved_bucket_and_continue_its_mirror(cluster);
+    read_and_answer_the_message(cluster);
+    complete_the_stamp_card(cluster);
+    use_each_staff_right(cluster);
+
+    restore_the_backup(cluster);
+    cluster.assert_content("moved/first", &numbers(700));
+}
+
+#[test]
+#[ignore = "test-all: needs anvil and Chromium"]
+fn evm_queues_and_phones_continue_after_the_upgrade() {
+    let Restored { cluster, .. } = &Restored::start("v0_3_0");
+    upgrade_from(cluster, PROTOCOL);
+
+    drain_the_evm_queues(cluster);
+    in_browser(cluster, "stored");
+}
